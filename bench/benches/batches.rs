@@ -8,13 +8,13 @@ use millrace_engine::{
 };
 
 /// Time of every record, in ms since the Unix epoch.
-pub const RECORD_TIME_MS: i64 = 1_700_000_000_000;
+pub(crate) const RECORD_TIME_MS: i64 = 1_700_000_000_000;
 
 /// Value of a record, in bytes, where the batch has room for more than one.
 const VALUE_BYTES: usize = 1000;
 
 /// An uncompressed batch of exactly `bytes`, in records of about 1 KiB, by an idempotent producer.
-pub fn batch_of(bytes: usize) -> Vec<u8> {
+pub(crate) fn batch_of(bytes: usize) -> Vec<u8> {
     let value: Vec<u8> = (0..=u8::MAX).cycle().take(bytes + 2 * VALUE_BYTES).collect();
     let mut builder = BatchBuilder::new();
     let record = |length| NewRecord {
@@ -40,7 +40,7 @@ pub fn batch_of(bytes: usize) -> Vec<u8> {
 }
 
 /// `bytes` cut as the kernel hands them over, in receive buffers.
-pub fn received(bytes: &[u8]) -> Chain {
+pub(crate) fn received(bytes: &[u8]) -> Chain {
     let mut chain = Chain::new();
     bytes.chunks(RECEIVE_BUFFER_BYTES).for_each(|part| chain.push(Slice::copy_of(part)));
     chain

@@ -5,7 +5,7 @@ use std::time::Duration;
 use criterion::Criterion;
 
 /// Twenty samples in about two seconds; the command line overrides each of these.
-pub fn criterion() -> Criterion {
+pub(crate) fn criterion() -> Criterion {
     Criterion::default()
         .sample_size(20)
         .warm_up_time(Duration::from_secs(1))

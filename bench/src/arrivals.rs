@@ -7,8 +7,8 @@
 use std::{path::Path, time::Duration};
 
 use clap::ValueEnum;
-use millrace_engine::text::{self, FileKind, escape_controls};
-use millrace_net::client::error::{ClientError, Result};
+use millrace_base::text::{self, FileKind, escape_controls};
+use millrace_client::error::{ClientError, Result};
 use serde::{Deserialize, Serialize};
 
 use crate::random::Random;
@@ -40,11 +40,11 @@ pub enum Pattern {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Arrivals {
     /// Nothing is due from here on.
-    pub end: Duration,
+    pub(crate) end: Duration,
     /// Producers that share it.
-    pub producers: u32,
+    pub(crate) producers: u32,
     /// How records are spread.
-    pub shape: Shape,
+    pub(crate) shape: Shape,
 }
 
 /// How records are spread over time, with all that belongs to it; rates are records/s of all
@@ -86,7 +86,7 @@ pub(crate) enum Shape {
 
 impl Arrivals {
     /// The instants of a producer, ascending; together with the others' they are the schedule.
-    pub fn of_producer(&self, producer: u32) -> impl Iterator<Item = Duration> + '_ {
+    pub(crate) fn of_producer(&self, producer: u32) -> impl Iterator<Item = Duration> + '_ {
         let mut random = match self.shape {
             Shape::Poisson { seed, .. } => {
                 Random::new(Random::new(seed ^ u64::from(producer)).bits())

@@ -12,7 +12,7 @@ const LEAST: usize = 5;
 const DRAWS: usize = 2_000;
 
 /// The median of `values` with its interval of 95 %; the same for the same `seed`.
-pub fn median(values: &[f64], seed: u64) -> Option<Estimate> {
+pub(crate) fn median(values: &[f64], seed: u64) -> Option<Estimate> {
     if values.len() < LEAST {
         return None;
     }

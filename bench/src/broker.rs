@@ -6,8 +6,8 @@ use std::{
     time::{Duration, Instant},
 };
 
-use millrace_engine::config::{Usage, broker_definition};
-use millrace_net::client::{
+use millrace_base::config::{Usage, broker_definition};
+use millrace_client::{
     admin::{Admin, ConfigEntry, ConfigSource, Resource},
     error::Result,
 };
@@ -31,7 +31,7 @@ const ALWAYS: [&str; 8] = [
 ///
 /// # Errors
 /// When no broker answers. A broker that will not tell its settings or features leaves them out.
-pub fn facts(admin: &mut Admin, pid: Option<u32>) -> Result<BTreeMap<String, String>> {
+pub(crate) fn facts(admin: &mut Admin, pid: Option<u32>) -> Result<BTreeMap<String, String>> {
     let cluster = admin.describe_cluster()?;
     let mut facts = BTreeMap::from([
         ("cluster.id".to_owned(), cluster.cluster_id),
@@ -68,7 +68,7 @@ pub fn facts(admin: &mut Admin, pid: Option<u32>) -> Result<BTreeMap<String, Str
 }
 
 /// The paths of the log directories of the broker `node_id`; none if it does not tell them.
-pub fn log_directories(admin: &mut Admin, node_id: i32) -> Vec<String> {
+pub(crate) fn log_directories(admin: &mut Admin, node_id: i32) -> Vec<String> {
     let names = ["log.dirs", "log.dir"];
     let entries = admin.describe_configs(&Resource::Broker(node_id), Some(&names));
     let entries = entries.unwrap_or_default();
@@ -78,7 +78,7 @@ pub fn log_directories(admin: &mut Admin, node_id: i32) -> Vec<String> {
 }
 
 /// The quickest of a few handshakes with the first of `servers`, which no broker's work is part of.
-pub fn round_trip(servers: &str) -> Option<Duration> {
+pub(crate) fn round_trip(servers: &str) -> Option<Duration> {
     let handshake = |address| {
         let began = Instant::now();
         TcpStream::connect_timeout(&address, Duration::from_secs(1)).ok().map(|_| began.elapsed())

@@ -27,7 +27,7 @@ fn root() -> io::Result<PathBuf> {
 }
 
 /// The variables with which a worker and its JVMs use only the worker's directory.
-pub fn worker_environment() -> Vec<(&'static str, &'static str)> {
+pub(crate) fn worker_environment() -> Vec<(&'static str, &'static str)> {
     let java = ("JAVA_TOOL_OPTIONS", "-XX:-UsePerfData -Djava.io.tmpdir=.");
     let lib = std::env::var_os(KAFKA_LIB).map(|_| (KAFKA_LIB, "lib"));
     [(ROOT, "cache"), java].into_iter().chain(lib).collect()
@@ -35,7 +35,7 @@ pub fn worker_environment() -> Vec<(&'static str, &'static str)> {
 
 /// Calls `build`, and returns the files with which it has nothing left to do on a worker: each
 /// with its path here, and in the worker's directory.
-pub fn files_for_workers(
+pub(crate) fn files_for_workers(
     build: impl FnOnce() -> io::Result<()>,
 ) -> io::Result<Vec<(PathBuf, PathBuf)>> {
     USED.set(Some(Vec::new()));
@@ -60,7 +60,11 @@ pub fn files_for_workers(
 ///
 /// # Errors
 /// When the command is not installed or fails; the text names the file with all that it said.
-pub fn made(name: &str, sources: &[(&str, &str)], command: &mut Command) -> io::Result<PathBuf> {
+pub(crate) fn made(
+    name: &str,
+    sources: &[(&str, &str)],
+    command: &mut Command,
+) -> io::Result<PathBuf> {
     let folder = root()?.join(name);
     USED.with_borrow_mut(|used| used.iter_mut().for_each(|it| it.push(name.to_owned())));
     fs::create_dir_all(&folder).map_err(|error| {

@@ -13,7 +13,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use millrace_net::client::error::{ClientError, Result};
+use millrace_client::error::{ClientError, Result};
 use serde::{Deserialize, Serialize};
 
 use crate::{
@@ -37,7 +37,12 @@ pub(crate) struct Temporaries {
 }
 
 impl Temporaries {
-    pub fn new(scenario: &Scenario, servers: &str, topics: &[String], groups: Vec<String>) -> Self {
+    pub(crate) fn new(
+        scenario: &Scenario,
+        servers: &str,
+        topics: &[String],
+        groups: Vec<String>,
+    ) -> Self {
         let security = scenario.producer_security();
         let security = security.iter().map(|(name, value)| format!("{name}={value}")).collect();
         let topics = if scenario.topic.is_empty() { topics.to_vec() } else { Vec::new() };
@@ -49,7 +54,7 @@ impl Temporaries {
     }
 
     /// Tries to delete everything, and returns the first error. What is gone already is no error.
-    pub fn delete(&self) -> Result<()> {
+    pub(crate) fn delete(&self) -> Result<()> {
         if self.is_empty() {
             return Ok(());
         }

@@ -12,7 +12,7 @@ use crate::{payload::Stamp, tally::Tally};
 
 /// Sequence numbers of one producer.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Sequences {
+pub(crate) struct Sequences {
     /// How many words at the start have all their bits set. They are not stored.
     full: u64,
     words: VecDeque<u64>,
@@ -71,18 +71,18 @@ impl Sequences {
 
 /// The records of a run by producer, as one side saw them.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub struct Ledger {
+pub(crate) struct Ledger {
     producers: Vec<Sequences>,
 }
 
 impl Ledger {
     /// Adds a record; false when it was there already.
-    pub fn insert(&mut self, producer: u32, sequence: u64) -> bool {
+    pub(crate) fn insert(&mut self, producer: u32, sequence: u64) -> bool {
         self.of(producer).insert(sequence / 64, 1 << (sequence % 64))
     }
 
     /// Adds `count` records from `first` on; false if any was there already.
-    pub fn insert_many(&mut self, first: Stamp, count: u32) -> bool {
+    pub(crate) fn insert_many(&mut self, first: Stamp, count: u32) -> bool {
         let (sequences, end) = (self.of(first.producer), first.sequence + u64::from(count));
         let (mut at, mut are_new) = (first.sequence, true);
         while at < end {
@@ -108,7 +108,7 @@ impl Ledger {
     }
 
     /// Adds all of another; returns how many were in both.
-    pub fn merge(&mut self, other: &Self) -> u64 {
+    pub(crate) fn merge(&mut self, other: &Self) -> u64 {
         let count = self.producers.len().max(other.producers.len());
         self.producers.resize_with(count, Sequences::default);
         self.producers
@@ -119,8 +119,7 @@ impl Ledger {
     }
 
     /// How many are in here and not in `other`, from the sequence `first` of each producer on.
-    #[must_use]
-    pub fn missing_in(&self, other: &Self, first: &[u64]) -> u64 {
+    pub(crate) fn missing_in(&self, other: &Self, first: &[u64]) -> u64 {
         let none = Sequences::default();
         let producers = self.producers.iter().enumerate().map(|(at, mine)| {
             let theirs = other.producers.get(at).unwrap_or(&none);
@@ -132,17 +131,17 @@ impl Ledger {
 
 /// What one reader got.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub struct Received {
+pub(crate) struct Received {
     /// Every record once.
-    pub ledger: Ledger,
+    pub(crate) ledger: Ledger,
     /// Records that count and came again.
-    pub duplicated: u64,
+    pub(crate) duplicated: u64,
     /// Records that count and came behind a later one of the same producer and partition.
-    pub reordered: u64,
+    pub(crate) reordered: u64,
     /// The duplicated records by their due time.
-    pub duplicated_by_time: Tally,
+    pub(crate) duplicated_by_time: Tally,
     /// The reordered records by their due time.
-    pub reordered_by_time: Tally,
+    pub(crate) reordered_by_time: Tally,
     /// By partition and producer, the sequence behind the latest.
     next: Vec<Vec<u64>>,
 }
@@ -150,7 +149,13 @@ pub struct Received {
 impl Received {
     /// Notes a record of `partition` that the subscription's ledger has taken, and returns
     /// `is_new`. A record that does not count, as in the warm-up, is only remembered.
-    pub fn note(&mut self, partition: i32, stamp: Stamp, counts: bool, is_new: bool) -> bool {
+    pub(crate) fn note(
+        &mut self,
+        partition: i32,
+        stamp: Stamp,
+        counts: bool,
+        is_new: bool,
+    ) -> bool {
         if !is_new {
             if counts {
                 self.duplicated += 1;
@@ -169,7 +174,7 @@ impl Received {
     }
 
     /// As [`Received::note`], for a batch of `records` records from `first` on.
-    pub fn note_batch(
+    pub(crate) fn note_batch(
         &mut self,
         partition: i32,
         (first, records): (Stamp, u32),
@@ -198,7 +203,7 @@ impl Received {
     }
 
     /// Adds what another reader of the same subscription got, of other partitions.
-    pub fn merge(&mut self, other: &Self) {
+    pub(crate) fn merge(&mut self, other: &Self) {
         let in_both = self.ledger.merge(&other.ledger);
         self.duplicated += other.duplicated + in_both;
         self.reordered += other.reordered;
@@ -210,7 +215,7 @@ impl Received {
 #[cfg(test)]
 impl Received {
     /// Takes a record with a ledger of its own.
-    pub fn take(&mut self, partition: i32, stamp: Stamp, counts: bool) -> bool {
+    pub(crate) fn take(&mut self, partition: i32, stamp: Stamp, counts: bool) -> bool {
         let is_new = self.ledger.insert(stamp.producer, stamp.sequence);
         self.note(partition, stamp, counts, is_new)
     }

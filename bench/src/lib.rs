@@ -47,4 +47,4 @@ mod transactions;
 mod units;
 mod volume;
 
-use millrace_engine::random;
+use millrace_base::random;

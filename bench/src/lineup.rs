@@ -1,7 +1,7 @@
 //! What the words of `--targets` stand for, without starting or asking any broker.
 
-use millrace_engine::text::split_setting;
-use millrace_net::client::error::{ClientError, Result};
+use millrace_base::text::split_setting;
+use millrace_client::error::{ClientError, Result};
 use serde::{Deserialize, Serialize};
 
 use crate::{

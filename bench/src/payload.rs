@@ -6,21 +6,21 @@ use std::{
     time::Duration,
 };
 
-use millrace_net::client::consumer::RecordView;
+use millrace_client::consumer::RecordView;
 
 use crate::random::Random;
 
 /// The name of the header that holds the stamp of a value that stays whole.
-pub const STAMP_HEADER: &[u8] = b"stamp";
+pub(crate) const STAMP_HEADER: &[u8] = b"stamp";
 
 /// Bytes of the stamp in front of the noise: the shortest payload.
-pub const MIN_BYTES: usize = 16;
+pub(crate) const MIN_BYTES: usize = 16;
 
 /// Producers that a stamp tells apart.
-pub const PRODUCERS_MAX: u32 = 1 << PRODUCER_BITS;
+pub(crate) const PRODUCERS_MAX: u32 = 1 << PRODUCER_BITS;
 
 /// Longest time after the start for which a record can be due: 78 hours.
-pub const DUE_MAX: Duration = Duration::from_nanos((1 << DUE_BITS) - 1);
+pub(crate) const DUE_MAX: Duration = Duration::from_nanos((1 << DUE_BITS) - 1);
 
 /// Bytes of noise that payloads are cut from.
 const NOISE_BYTES: usize = 1 << 20;
@@ -33,8 +33,7 @@ const _: () = assert!(32 + PRODUCER_BITS + SEQUENCE_BITS + DUE_BITS == 128);
 const _: () = assert!(MIN_BYTES == size_of::<u128>());
 
 /// A number for a run, unlike that of any other whose records may lie in the same topic.
-#[must_use]
-pub fn new_run() -> u32 {
+pub(crate) fn new_run() -> u32 {
     let random = u32::try_from(RandomState::new().hash_one(0) >> 32).expect("32 bits are left");
     // Zero bytes would make a stamp resemble the integers of other formats.
     u32::from_be_bytes(random.to_be_bytes().map(|byte| byte.max(1)))
@@ -42,25 +41,23 @@ pub fn new_run() -> u32 {
 
 /// What a record tells of itself.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Stamp {
+pub(crate) struct Stamp {
     /// Number of its producer, below [`PRODUCERS_MAX`].
-    pub producer: u32,
+    pub(crate) producer: u32,
     /// Its place among the records of that producer, from 0.
-    pub sequence: u64,
+    pub(crate) sequence: u64,
     /// When it was due, since the start; at most [`DUE_MAX`].
-    pub due: Duration,
+    pub(crate) due: Duration,
 }
 
 impl Stamp {
     /// The key of its record, where there are so many different ones; 0 for none.
-    #[must_use]
-    pub fn key(self, keys: u64) -> Option<u64> {
+    pub(crate) fn key(self, keys: u64) -> Option<u64> {
         self.sequence.checked_rem(keys)
     }
 
     /// As it begins a payload of the run `run`.
-    #[must_use]
-    pub fn encode(self, run: u32) -> [u8; MIN_BYTES] {
+    pub(crate) fn encode(self, run: u32) -> [u8; MIN_BYTES] {
         let sequence = u128::from(self.sequence) & ((1 << SEQUENCE_BITS) - 1);
         let due_ns = self.due.min(DUE_MAX).as_nanos();
         let owner = (u128::from(run) << PRODUCER_BITS) | u128::from(self.producer);
@@ -68,16 +65,14 @@ impl Stamp {
     }
 
     /// The stamp in the value or the header of a record, if it is of the run `run`.
-    #[must_use]
-    pub fn find(run: u32, record: &RecordView<'_>) -> Option<Self> {
+    pub(crate) fn find(run: u32, record: &RecordView<'_>) -> Option<Self> {
         let mut headers = record.headers;
         let in_header = || Self::read(run, headers.find(|it| it.0 == STAMP_HEADER)?.1?);
         Self::read(run, record.value?).or_else(in_header)
     }
 
     /// The stamp of a payload, if it is of the run `run`.
-    #[must_use]
-    pub fn read(run: u32, payload: &[u8]) -> Option<Self> {
+    pub(crate) fn read(run: u32, payload: &[u8]) -> Option<Self> {
         let word = u128::from_be_bytes(*payload.first_chunk()?);
         let field = |from: u32, bits: u32| {
             u64::try_from((word >> from) & ((1 << bits) - 1)).expect("no field is over 48 bits")
@@ -93,7 +88,7 @@ impl Stamp {
 
 /// Makes payloads.
 #[derive(Debug)]
-pub struct Payload {
+pub(crate) struct Payload {
     run: u32,
     noise: Vec<u8>,
     size_bytes: usize,
@@ -104,8 +99,7 @@ pub struct Payload {
 
 impl Payload {
     /// Payloads of `size_bytes` (at least [`MIN_BYTES`]) for the run `run`.
-    #[must_use]
-    pub fn new(run: u32, size_bytes: usize) -> Self {
+    pub(crate) fn new(run: u32, size_bytes: usize) -> Self {
         let mut noise = Vec::with_capacity(NOISE_BYTES + size_bytes + 8);
         let mut random = Random::new(run.into());
         while noise.len() < NOISE_BYTES + size_bytes {
@@ -116,7 +110,7 @@ impl Payload {
     }
 
     /// The payload of the record that `stamp` describes, made where it lies.
-    pub fn next(&mut self, stamp: Stamp) -> &[u8] {
+    pub(crate) fn next(&mut self, stamp: Stamp) -> &[u8] {
         self.noise[self.at..][..MIN_BYTES].copy_from_slice(&self.covered);
         self.at = (self.at + self.size_bytes) % NOISE_BYTES;
         let payload = &mut self.noise[self.at..][..self.size_bytes];

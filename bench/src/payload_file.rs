@@ -7,8 +7,8 @@ use std::{
     path::Path,
 };
 
-use millrace_engine::text::{self, FileKind, escape_controls, has_extension};
-use millrace_net::client::error::{ClientError, Result};
+use millrace_base::text::{self, FileKind, escape_controls, has_extension};
+use millrace_client::error::{ClientError, Result};
 
 /// A file with one of these extensions is never taken for binary.
 const TEXT: [&str; 8] = ["txt", "json", "jsonl", "ndjson", "csv", "tsv", "log", "xml"];
@@ -26,7 +26,7 @@ const CONTAINERS: [(&[u8], &str); 5] = [
 ];
 
 /// The content of a payload file.
-pub enum PayloadFile {
+pub(crate) enum PayloadFile {
     /// UTF-8 with LF line ends.
     Text(String),
     Binary(Vec<u8>),
@@ -36,7 +36,7 @@ pub enum PayloadFile {
 
 impl PayloadFile {
     /// Reads `path`, which may be a pipe.
-    pub fn read(path: &Path) -> Result<Self> {
+    pub(crate) fn read(path: &Path) -> Result<Self> {
         if path.is_dir() {
             return directory(path).map(Self::Directory);
         }

@@ -10,21 +10,21 @@ use std::{
     process::Command,
 };
 
-use millrace_net::client::admin::ConfigEntry;
+use millrace_client::admin::ConfigEntry;
 
 use crate::accounting::process::command_line;
 
 /// The fact that a broker has if it is known to be unoptimized.
-pub const UNOPTIMIZED: &str = "unoptimized build";
+pub(crate) const UNOPTIMIZED: &str = "unoptimized build";
 
 /// The facts about what a broker runs on.
-pub const IO_BACKEND: &str = "I/O backend";
-pub const JAVA: &str = "Java version";
-pub const JVM_OPTIONS: &str = "JVM options";
+pub(crate) const IO_BACKEND: &str = "I/O backend";
+pub(crate) const JAVA: &str = "Java version";
+pub(crate) const JVM_OPTIONS: &str = "JVM options";
 
 /// The I/O backends of the Millrace processes `pids`, or the JVM of the first. Of another user's
 /// process, only the JVM's options can be seen.
-pub fn runtime(pids: &[u32]) -> Vec<(String, String)> {
+pub(crate) fn runtime(pids: &[u32]) -> Vec<(String, String)> {
     let Some(&first) = pids.first() else { return Vec::new() };
     let words = command_line(first);
     let program = words.first().and_then(|it| it.rsplit('/').next()).unwrap_or_default();
@@ -40,7 +40,9 @@ pub fn runtime(pids: &[u32]) -> Vec<(String, String)> {
 }
 
 /// The fact with each of `backends`, or with only one if they are the same.
-pub fn listed_backends<'b>(backends: impl Iterator<Item = &'b str>) -> Option<(String, String)> {
+pub(crate) fn listed_backends<'b>(
+    backends: impl Iterator<Item = &'b str>,
+) -> Option<(String, String)> {
     let all: Vec<_> = backends.collect();
     let first = *all.first()?;
     let text = if all.iter().all(|it| *it == first) { first.to_owned() } else { all.join(", ") };
@@ -72,7 +74,7 @@ fn java_version(pid: u32) -> Option<String> {
 }
 
 /// The notice for a broker with these `facts` that does not run on io_uring.
-pub fn epoll_notice(facts: &BTreeMap<String, String>) -> Option<String> {
+pub(crate) fn epoll_notice(facts: &BTreeMap<String, String>) -> Option<String> {
     facts.get(IO_BACKEND).filter(|it| it.contains("epoll")).map(|_| {
         "a Millrace broker ran on epoll, which needs more CPU than io_uring; `millrace tune \
          check` on its host says why"
@@ -82,7 +84,7 @@ pub fn epoll_notice(facts: &BTreeMap<String, String>) -> Option<String> {
 
 /// Whether the Millrace process `pid` runs a build of Cargo's `dev` profile. Of another program
 /// than this one, only its folder tells that.
-pub fn is_unoptimized(pid: u32) -> bool {
+pub(crate) fn is_unoptimized(pid: u32) -> bool {
     if is_this_program(pid) {
         return cfg!(debug_assertions);
     }
@@ -91,7 +93,7 @@ pub fn is_unoptimized(pid: u32) -> bool {
 }
 
 /// The notice for a result that an unoptimized broker or benchmark has made too slow.
-pub fn unoptimized_notice(is_broker_unoptimized: bool) -> Option<String> {
+pub(crate) fn unoptimized_notice(is_broker_unoptimized: bool) -> Option<String> {
     let subject = match (is_broker_unoptimized, cfg!(debug_assertions)) {
         (true, true) => "the broker and the benchmark are",
         (true, false) => "the broker is",
@@ -104,13 +106,13 @@ pub fn unoptimized_notice(is_broker_unoptimized: bool) -> Option<String> {
 }
 
 /// Whether the broker with these settings is Millrace.
-pub fn is_millrace(settings: &[ConfigEntry]) -> bool {
+pub(crate) fn is_millrace(settings: &[ConfigEntry]) -> bool {
     // Kafka lists an unknown name from its properties file too, but without a value.
     settings.iter().any(|it| it.name.starts_with("millrace.") && it.value.is_some())
 }
 
 /// Such as `Apache Kafka 4.4.0`, for the broker with these settings that runs as the process `pid`.
-pub fn name(settings: &[ConfigEntry], pid: Option<u32>) -> Option<String> {
+pub(crate) fn name(settings: &[ConfigEntry], pid: Option<u32>) -> Option<String> {
     if !is_millrace(settings) {
         return kafka_jar(pid?);
     }
@@ -121,7 +123,7 @@ pub fn name(settings: &[ConfigEntry], pid: Option<u32>) -> Option<String> {
 }
 
 /// The same from the process alone, which may belong to another user.
-pub fn of_process(pid: u32) -> Option<String> {
+pub(crate) fn of_process(pid: u32) -> Option<String> {
     let words = command_line(pid);
     if is_this_program(pid) {
         return Some(format!("Millrace {}", env!("CARGO_PKG_VERSION")));

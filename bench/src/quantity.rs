@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use clap::{Arg, ArgMatches, Args, Command, FromArgMatches};
-use millrace_engine::text::{parse_bytes, parse_count, parse_time};
+use millrace_base::text::{parse_bytes, parse_count, parse_time};
 
 /// The value, or what was expected in its place.
 pub type Parsed<T> = Result<T, String>;
@@ -55,7 +55,7 @@ pub(crate) enum Rate {
 }
 
 impl Rate {
-    pub fn parse(text: &str) -> Parsed<Self> {
+    pub(crate) fn parse(text: &str) -> Parsed<Self> {
         let text = text.trim();
         let amount =
             ["/s", "/sec", "ps"].iter().find_map(|it| text.strip_suffix(it)).unwrap_or(text);
@@ -73,12 +73,12 @@ impl Rate {
     }
 
     /// The bytes per second of `text`, or 0 if it is no rate in bytes.
-    pub fn bytes_in(text: &str) -> u64 {
+    pub(crate) fn bytes_in(text: &str) -> u64 {
         if let Ok(Self::Bytes(bytes)) = Self::parse(text) { bytes } else { 0 }
     }
 
     /// In records of this size, rounded up to whole ones from 100 on.
-    pub fn records(self, record_bytes: usize) -> f64 {
+    pub(crate) fn records(self, record_bytes: usize) -> f64 {
         match self {
             Self::Records(rate) => rate,
             Self::Bytes(bytes) => {
@@ -174,12 +174,12 @@ pub(crate) mod field {
     }
 
     /// See [`quantity::seconds`].
-    pub fn seconds<'de, D: Deserializer<'de>>(from: D) -> Result<u64, D::Error> {
+    pub(crate) fn seconds<'de, D: Deserializer<'de>>(from: D) -> Result<u64, D::Error> {
         read(from, quantity::seconds)
     }
 
     /// See [`quantity::milliseconds`].
-    pub fn milliseconds<'de, D: Deserializer<'de>>(from: D) -> Result<u64, D::Error> {
+    pub(crate) fn milliseconds<'de, D: Deserializer<'de>>(from: D) -> Result<u64, D::Error> {
         read(from, quantity::milliseconds)
     }
 
@@ -188,17 +188,17 @@ pub(crate) mod field {
     }
 
     /// See [`quantity::bytes`].
-    pub fn bytes<'de, D: Deserializer<'de>>(from: D) -> Result<usize, D::Error> {
+    pub(crate) fn bytes<'de, D: Deserializer<'de>>(from: D) -> Result<usize, D::Error> {
         read(from, quantity::bytes)
     }
 
     /// See [`quantity::count`].
-    pub fn count<'de, D: Deserializer<'de>>(from: D) -> Result<u64, D::Error> {
+    pub(crate) fn count<'de, D: Deserializer<'de>>(from: D) -> Result<u64, D::Error> {
         read(from, quantity::count)
     }
 
     /// See [`quantity::rate`].
-    pub fn rate<'de, D: Deserializer<'de>>(from: D) -> Result<f64, D::Error> {
+    pub(crate) fn rate<'de, D: Deserializer<'de>>(from: D) -> Result<f64, D::Error> {
         read(from, quantity::rate)
     }
 
@@ -207,7 +207,7 @@ pub(crate) mod field {
     }
 
     /// See [`quantity::acks`].
-    pub fn acks<'de, D: Deserializer<'de>>(from: D) -> Result<String, D::Error> {
+    pub(crate) fn acks<'de, D: Deserializer<'de>>(from: D) -> Result<String, D::Error> {
         read(from, quantity::acks)
     }
 }

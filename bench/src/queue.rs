@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use millrace_net::client::{
+use millrace_client::{
     consumer::RecordView,
     error::Result,
     security::ClientSecurity,

@@ -8,14 +8,14 @@ mod gaps;
 mod moments;
 mod requests;
 mod sketch;
-pub mod truth;
+pub(crate) mod truth;
 
 use std::{fmt::Display, time::Duration};
 
-pub use gaps::{Gaps, Partition};
-pub use moments::Moments;
-pub use requests::Requests;
-pub use sketch::Sketch;
+pub(crate) use gaps::{Gaps, Partition};
+pub(crate) use moments::Moments;
+pub(crate) use requests::Requests;
+pub(crate) use sketch::Sketch;
 
 use serde::{Deserialize, Serialize};
 
@@ -28,28 +28,28 @@ use crate::{
 
 /// When a record passed each station, since the start of the load.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Way {
+pub(crate) struct Way {
     /// It was due.
-    pub due: Duration,
+    pub(crate) due: Duration,
     /// The load generator handed it over.
-    pub handed: Duration,
+    pub(crate) handed: Duration,
     /// The driver had taken it.
-    pub accepted: Duration,
+    pub(crate) accepted: Duration,
     /// Its batch was closed.
-    pub closed: Duration,
+    pub(crate) closed: Duration,
     /// Its request went to the socket.
-    pub sent: Duration,
+    pub(crate) sent: Duration,
     /// The acknowledgement came.
-    pub acknowledged: Duration,
+    pub(crate) acknowledged: Duration,
 }
 
 /// The distributions of one or several runs.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub struct Times {
+pub(crate) struct Times {
     /// From the intended start to the acknowledgement.
-    pub ack: Distribution,
+    pub(crate) ack: Distribution,
     /// From when it was handed over to the acknowledgement.
-    pub service: Distribution,
+    pub(crate) service: Distribution,
     accepted: Distribution,
     closed: Distribution,
     sent: Distribution,
@@ -58,7 +58,7 @@ pub struct Times {
 
 impl Times {
     /// Notes a record.
-    pub fn record(&mut self, way: &Way) {
+    pub(crate) fn record(&mut self, way: &Way) {
         self.ack.record(way.acknowledged.saturating_sub(way.due));
         self.service.record(way.acknowledged.saturating_sub(way.handed));
         self.accepted.record(way.accepted.saturating_sub(way.due));
@@ -68,7 +68,7 @@ impl Times {
     }
 
     /// Adds all of another.
-    pub fn add(&mut self, other: &Self) {
+    pub(crate) fn add(&mut self, other: &Self) {
         self.ack.add(&other.ack);
         self.service.add(&other.service);
         self.accepted.add(&other.accepted);
@@ -78,8 +78,7 @@ impl Times {
     }
 
     /// The pieces of the way to the acknowledgement, as they are published.
-    #[must_use]
-    pub fn stages(&self) -> Stages {
+    pub(crate) fn stages(&self) -> Stages {
         let known = |latencies: &Distribution| -> Option<Latency> {
             (latencies.count() > 0).then(|| latencies.published())
         };
@@ -95,39 +94,39 @@ impl Times {
 
 /// One second of a run, as the acknowledgements show it.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct SecondOfAcks {
+pub(crate) struct SecondOfAcks {
     /// Latencies of the records due in it.
-    pub latencies: Sketch,
+    pub(crate) latencies: Sketch,
     /// Records acknowledged in it.
-    pub acknowledged: u64,
+    pub(crate) acknowledged: u64,
 }
 
 /// What the acknowledgements of a run tell.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub struct Acknowledgements {
+pub(crate) struct Acknowledgements {
     /// Of the records that count.
-    pub times: Times,
+    pub(crate) times: Times,
     /// Each second from the start, the warm-up included.
-    pub seconds: Vec<SecondOfAcks>,
+    pub(crate) seconds: Vec<SecondOfAcks>,
     /// Every record that was acknowledged, the warm-up included.
-    pub ledger: Ledger,
+    pub(crate) ledger: Ledger,
     /// When, for some of them.
-    pub moments: Moments,
+    pub(crate) moments: Moments,
     /// How long these took until they were sent.
-    pub overheads: Moments,
+    pub(crate) overheads: Moments,
     /// Batches of the records that count; one that the warm-up ends in counts in part.
-    pub batches: f64,
+    pub(crate) batches: f64,
     /// Records that count and failed.
-    pub failed: u64,
+    pub(crate) failed: u64,
     /// Why the first record failed, of the warm-up too.
-    pub first_error: Option<String>,
+    pub(crate) first_error: Option<String>,
     /// When the last one came.
-    pub last: Duration,
+    pub(crate) last: Duration,
 }
 
 impl Acknowledgements {
     /// Notes a record that came in a batch of so many; `counts` is false in the warm-up.
-    pub fn take(&mut self, stamp: Stamp, way: &Way, batch_records: usize, counts: bool) {
+    pub(crate) fn take(&mut self, stamp: Stamp, way: &Way, batch_records: usize, counts: bool) {
         self.ledger.insert(stamp.producer, stamp.sequence);
         self.moments.note(stamp, way.acknowledged);
         self.overheads.note(stamp, way.sent.saturating_sub(way.due));
@@ -141,7 +140,7 @@ impl Acknowledgements {
     }
 
     /// Notes a request with `records` records from `first` on, which was sent when it was due.
-    pub fn take_request(&mut self, first: Stamp, records: u32, now: Duration, counts: bool) {
+    pub(crate) fn take_request(&mut self, first: Stamp, records: u32, now: Duration, counts: bool) {
         let latency = now.saturating_sub(first.due);
         self.ledger.insert_many(first, records);
         self.second(first.due).latencies.record_many(latency, records);
@@ -156,13 +155,13 @@ impl Acknowledgements {
     }
 
     /// Notes a record that was not acknowledged.
-    pub fn fail(&mut self, reason: &dyn Display, counts: bool) {
+    pub(crate) fn fail(&mut self, reason: &dyn Display, counts: bool) {
         self.failed += u64::from(counts);
         self.first_error.get_or_insert_with(|| reason.to_string());
     }
 
     /// Adds those of other producers in the same run.
-    pub fn add(&mut self, other: Self) {
+    pub(crate) fn add(&mut self, other: Self) {
         self.times.add(&other.times);
         self.ledger.merge(&other.ledger);
         self.moments.merge(&other.moments);

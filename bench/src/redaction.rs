@@ -1,7 +1,7 @@
 //! What a result must not hold, because people share it, and what its replay must not trust.
 
-use millrace_engine::text::{HIDDEN, shown_value, split_setting};
-use millrace_net::client::config::{ConsumerConfig, ProducerConfig};
+use millrace_base::text::{HIDDEN, shown_value, split_setting};
+use millrace_client::config::{ConsumerConfig, ProducerConfig};
 
 use crate::{
     result::RunResult,

@@ -6,7 +6,7 @@
 use std::time::{Duration, Instant};
 
 use clap::Args;
-use millrace_net::client::{
+use millrace_client::{
     admin::{NewTopic, OffsetSpec},
     config::{ConsumerConfig, ProducerConfig},
     consumer::Consumer,
@@ -35,28 +35,28 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 pub struct RoundTrips {
     /// Topic name; the topic is created with one partition if it does not exist
     #[arg(long)]
-    pub topic: String,
+    pub(crate) topic: String,
     /// Number of records
     #[arg(long, value_parser = quantity::count)]
-    pub records: u64,
+    pub(crate) records: u64,
     /// Required acknowledgements: 1 or all
     #[arg(long, default_value = "all", value_parser = ["1", "all"])]
-    pub acks: String,
+    pub(crate) acks: String,
     /// Size of each record's value, in bytes
     #[arg(long, default_value_t = 100, value_name = "BYTES", value_parser = quantity::bytes)]
-    pub record_size: usize,
+    pub(crate) record_size: usize,
     /// Size of each record's key, in bytes; 0 sends no key
     #[arg(long, default_value_t = 0, value_name = "BYTES", value_parser = quantity::bytes)]
-    pub record_key_size: usize,
+    pub(crate) record_key_size: usize,
     /// Number of headers of each record
     #[arg(long, default_value_t = 0, value_name = "N")]
-    pub num_headers: u16,
+    pub(crate) num_headers: u16,
     /// Size of each header's name, in bytes
     #[arg(long, default_value_t = 0, value_name = "BYTES")]
-    pub record_header_key_size: u16,
+    pub(crate) record_header_key_size: u16,
     /// Size of each header's value, in bytes; -1 sends null
     #[arg(long, default_value_t = 0, value_name = "BYTES", allow_negative_numbers = true)]
-    pub record_header_size: i32,
+    pub(crate) record_header_size: i32,
 }
 
 impl RoundTrips {

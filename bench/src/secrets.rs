@@ -7,7 +7,7 @@ use std::{
     path::Path,
 };
 
-use millrace_engine::text::{HIDDEN, hide_login, is_secret};
+use millrace_base::text::{HIDDEN, hide_login, is_secret};
 
 /// The names without a dot that a target may set: the flags of `millrace serve` that take a value.
 const SERVE_FLAGS: [&str; 9] = [
@@ -31,7 +31,7 @@ pub(crate) fn write_private(path: &Path, text: &str) -> io::Result<()> {
 
 /// `text` without the value of a secret `name=value` in it. A secret may hold any character, so
 /// everything after its name is hidden.
-pub fn hidden(text: &str) -> String {
+pub(crate) fn hidden(text: &str) -> String {
     let is_in_name = |letter: char| letter.is_ascii_alphanumeric() || "._-".contains(letter);
     let mut signs = text.match_indices('=').map(|(at, _)| at);
     let secret = signs.find(|at| {
@@ -43,12 +43,12 @@ pub fn hidden(text: &str) -> String {
 }
 
 /// A target of `--targets` with each of its settings [`hidden`].
-pub fn hidden_in_target(target: &str) -> String {
+pub(crate) fn hidden_in_target(target: &str) -> String {
     target_parts(target).iter().map(|part| hidden(part)).collect::<Vec<_>>().join("+")
 }
 
 /// Splits a target at each `+`. After a secret, text that is no setting is the rest of that secret.
-pub fn target_parts(target: &str) -> Vec<String> {
+pub(crate) fn target_parts(target: &str) -> Vec<String> {
     let mut parts: Vec<String> = Vec::new();
     for piece in target.split('+') {
         match parts.last_mut() {

@@ -1,7 +1,7 @@
 //! The TLS and SASL settings of a load, which are among its producer and consumer properties.
 
-use millrace_engine::text::split_setting;
-use millrace_net::client::{
+use millrace_base::text::split_setting;
+use millrace_client::{
     admin::Admin,
     config::ClientConfig,
     error::Result,

@@ -1,7 +1,7 @@
 //! Settings as flags and scenario files take them.
 
-use millrace_engine::text::{hide_if_secret, hide_login, split_setting};
-use millrace_net::client::{
+use millrace_base::text::{hide_if_secret, hide_login, split_setting};
+use millrace_client::{
     config::ConsumerConfig,
     error::{ClientError, Result},
     other_clients::owner_of,

@@ -2,8 +2,8 @@
 
 use std::path::Path;
 
-use millrace_engine::text::{self, FileKind};
-use millrace_net::client::error::{ClientError, Result};
+use millrace_base::text::{self, FileKind};
+use millrace_client::error::{ClientError, Result};
 use nix::sys::statvfs::statvfs;
 
 use crate::{lineup::nodes_of, result::Lineup, scenario::Scenario, units, volume::Volume};

@@ -11,36 +11,36 @@ use serde::{Deserialize, Serialize};
 const TICK_MS: u64 = 100;
 
 /// The number of the tick that holds `time`.
-pub fn tick(time: Duration) -> u64 {
+pub(crate) fn tick(time: Duration) -> u64 {
     u64::try_from(time.as_millis()).unwrap_or(u64::MAX) / TICK_MS
 }
 
 /// The start of the tick that holds `time`.
-pub fn tick_start(time: Duration) -> Duration {
+pub(crate) fn tick_start(time: Duration) -> Duration {
     Duration::from_millis(tick(time) * TICK_MS)
 }
 
 /// A count for each tick that has one.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub struct Tally {
+pub(crate) struct Tally {
     ticks: BTreeMap<u64, u64>,
 }
 
 impl Tally {
     /// Counts a record that was due at `due`.
-    pub fn note(&mut self, due: Duration) {
+    pub(crate) fn note(&mut self, due: Duration) {
         *self.ticks.entry(tick(due)).or_default() += 1;
     }
 
     /// Adds the counts of another.
-    pub fn add(&mut self, other: &Self) {
+    pub(crate) fn add(&mut self, other: &Self) {
         for (tick, count) in &other.ticks {
             *self.ticks.entry(*tick).or_default() += count;
         }
     }
 
     /// The count of the records due in `span`. Both ends are rounded down to a tick.
-    pub fn within(&self, span: &Range<Duration>) -> u64 {
+    pub(crate) fn within(&self, span: &Range<Duration>) -> u64 {
         let (from, to) = (tick(span.start), tick(span.end));
         self.ticks.range(from..to.max(from)).map(|(_, count)| count).sum()
     }

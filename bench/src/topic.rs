@@ -8,8 +8,8 @@ use std::{
     time::{Duration, Instant},
 };
 
-use millrace_engine::text::escape_controls;
-use millrace_net::client::{
+use millrace_base::text::escape_controls;
+use millrace_client::{
     admin::{Admin, ConfigEntry, ConfigSource, NewTopic, OffsetSpec, Operation, Resource},
     cluster::{PartitionInfo, TopicInfo},
     error::{ClientError, Kind, Result},
@@ -17,7 +17,7 @@ use millrace_net::client::{
 use serde::{Deserialize, Serialize};
 
 /// How the name of a topic or a group starts that is created for one load.
-pub const TEMPORARY_TOPIC: &str = "millrace-bench-";
+pub(crate) const TEMPORARY_TOPIC: &str = "millrace-bench-";
 
 /// How long a topic that was made may be without leaders.
 const LEADERS_LIMIT: Duration = Duration::from_secs(60);
@@ -33,22 +33,22 @@ const ALWAYS: [&str; 3] = ["compression.type", "flush.messages", "min.insync.rep
 
 /// What a report says about the topic.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Topic {
+pub(crate) struct Topic {
     /// Its name.
-    pub name: String,
+    pub(crate) name: String,
     /// Its partitions.
-    pub partitions: Vec<i32>,
+    pub(crate) partitions: Vec<i32>,
     /// Its `flush.messages`: 1 means that what is acknowledged is on disk.
-    pub flush_messages: String,
+    pub(crate) flush_messages: String,
     /// Whether it was made here, and holds nothing yet.
-    pub is_new: bool,
+    pub(crate) is_new: bool,
     /// `partitions`, `replication.factor` and the settings that matter, as the broker reports them.
-    pub facts: BTreeMap<String, String>,
+    pub(crate) facts: BTreeMap<String, String>,
 }
 
 impl Topic {
     /// Makes the topic if it is not there, waits for its leaders, and looks at it.
-    pub fn prepare(admin: &mut Admin, wanted: &NewTopic) -> Result<Self> {
+    pub(crate) fn prepare(admin: &mut Admin, wanted: &NewTopic) -> Result<Self> {
         let name = &wanted.name;
         let is_new = match described(admin, name)? {
             Some(_) => false,
@@ -75,7 +75,7 @@ impl Topic {
     }
 
     /// The durability mode in words.
-    pub fn durability(&self) -> String {
+    pub(crate) fn durability(&self) -> String {
         let meaning = match self.flush_messages.as_str() {
             "1" => "acknowledged means flushed",
             UNKNOWN => "not reported by the broker",
@@ -86,13 +86,13 @@ impl Topic {
 }
 
 /// The names of `count` topics for the flag `--topic prefix`.
-pub fn names(prefix: &str, count: u32) -> Vec<String> {
+pub(crate) fn names(prefix: &str, count: u32) -> Vec<String> {
     let name = |number| if count == 1 { prefix.to_owned() } else { format!("{prefix}-{number}") };
     (0..count).map(name).collect()
 }
 
 /// The partitions of a topic that an application uses, and that `flag` names.
-pub fn existing_partitions(admin: &mut Admin, flag: &str, name: &str) -> Result<Vec<i32>> {
+pub(crate) fn existing_partitions(admin: &mut Admin, flag: &str, name: &str) -> Result<Vec<i32>> {
     let what = format!("{flag}: topic {}", escape_controls(name));
     let topic = admin.metadata(Some(&[name]))?.topics.remove(name);
     match topic.as_ref().and_then(TopicInfo::failure) {
@@ -105,7 +105,7 @@ pub fn existing_partitions(admin: &mut Admin, flag: &str, name: &str) -> Result<
 }
 
 /// Fails if the topic that `flag` names may not be read.
-pub fn require_read(admin: &mut Admin, flag: &str, name: &str) -> Result<()> {
+pub(crate) fn require_read(admin: &mut Admin, flag: &str, name: &str) -> Result<()> {
     if admin.permissions(&[name])?.1.into_iter().any(|it| it.1.lacks(Operation::Read)) {
         return Err(ClientError::invalid(format!(
             "{flag}: you lack Read on topic {name} (TOPIC_AUTHORIZATION_FAILED); ask for that ACL"
@@ -115,7 +115,7 @@ pub fn require_read(admin: &mut Admin, flag: &str, name: &str) -> Result<()> {
 }
 
 /// Each of these `partitions` with its offset `spec`, in one request for each leader.
-pub fn offsets(
+pub(crate) fn offsets(
     admin: &mut Admin,
     topic: &str,
     partitions: &[i32],
@@ -140,7 +140,10 @@ pub fn offsets(
 }
 
 /// The offsets of the records in each partition of `topic`.
-pub fn offset_ranges(admin: &mut Admin, topic: &TopicInfo) -> Result<Vec<(i32, Range<i64>)>> {
+pub(crate) fn offset_ranges(
+    admin: &mut Admin,
+    topic: &TopicInfo,
+) -> Result<Vec<(i32, Range<i64>)>> {
     let partitions = Vec::from_iter(topic.partitions.iter().map(|it| it.partition));
     let mut at = |spec| offsets(admin, &topic.name, &partitions, spec);
     let ends = at(OffsetSpec::Earliest)?.into_iter().zip(at(OffsetSpec::Latest)?);

@@ -5,7 +5,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use millrace_net::client::{
+use millrace_client::{
     config::ProducerConfig,
     error::Result,
     producer::{Callback, ProducerRecord},
@@ -20,14 +20,14 @@ const DEFAULT_DURATION: Duration = Duration::from_secs(3);
 
 /// When a transaction is committed: at whichever limit it reaches first.
 #[derive(Clone, Copy, Debug)]
-pub struct CommitAfter {
+pub(crate) struct CommitAfter {
     records: Option<u64>,
     duration: Option<Duration>,
 }
 
 impl CommitAfter {
     /// 0 means no limit. Without any limit, a transaction lasts 3 s.
-    pub fn new(records: u64, duration_ms: u64) -> Self {
+    pub(crate) fn new(records: u64, duration_ms: u64) -> Self {
         let duration = (duration_ms > 0).then(|| Duration::from_millis(duration_ms));
         let default = (records == 0).then_some(DEFAULT_DURATION);
         Self { records: (records > 0).then_some(records), duration: duration.or(default) }
@@ -44,7 +44,7 @@ struct Open {
 
 /// A transactional producer that begins and commits by itself. Any error ends the load.
 #[derive(Debug)]
-pub struct Committer {
+pub(crate) struct Committer {
     producer: TransactionalProducer,
     limits: CommitAfter,
     open: Option<Open>,
@@ -56,7 +56,7 @@ pub struct Committer {
 
 impl Committer {
     /// Connects, and fetches the metadata of `topics` so that no record waits for it.
-    pub fn connect(
+    pub(crate) fn connect(
         config: ProducerConfig,
         transactions: &TransactionConfig,
         security: &ClientSecurity,
@@ -70,12 +70,12 @@ impl Committer {
     }
 
     /// The producer, for its settings and counters.
-    pub fn producer(&self) -> &TransactionalProducer {
+    pub(crate) fn producer(&self) -> &TransactionalProducer {
         &self.producer
     }
 
     /// Sleeps until `then`. Commits meanwhile if the open transaction's time is up.
-    pub fn sleep_until(&mut self, then: Instant) -> Result<()> {
+    pub(crate) fn sleep_until(&mut self, then: Instant) -> Result<()> {
         let sleep_until = |at: Instant| thread::sleep(at.saturating_duration_since(Instant::now()));
         if let Some(at) = self.open.and_then(|open| open.commit_at)
             && at <= then.max(Instant::now())
@@ -88,7 +88,7 @@ impl Committer {
     }
 
     /// Sends a record, and commits if that fills the transaction.
-    pub fn send(
+    pub(crate) fn send(
         &mut self,
         record: &ProducerRecord<'_>,
         callback: Callback,
@@ -109,7 +109,7 @@ impl Committer {
     }
 
     /// Commits the open transaction, if there is one.
-    pub fn commit(&mut self) -> Result<()> {
+    pub(crate) fn commit(&mut self) -> Result<()> {
         let Some(open) = self.open.take() else { return Ok(()) };
         let began = Instant::now();
         self.producer.commit()?;
@@ -123,18 +123,18 @@ impl Committer {
     }
 
     /// How long each measured commit took, including the wait for its records.
-    pub fn latency(&self) -> &Distribution {
+    pub(crate) fn latency(&self) -> &Distribution {
         &self.latency
     }
 
     /// When a record that is `due` can be sent on time. The last commit excuses a delay of its own
     /// length, but a backlog that outlasts it makes records late.
-    pub fn sendable_at(&self, due: Instant) -> Instant {
+    pub(crate) fn sendable_at(&self, due: Instant) -> Instant {
         self.last_commit.map_or(due, |(began, ended)| ended.clamp(due, due + (ended - began)))
     }
 
     /// The time spent in all commits.
-    pub fn committing(&self) -> Duration {
+    pub(crate) fn committing(&self) -> Duration {
         self.committing
     }
 }

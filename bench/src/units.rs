@@ -6,20 +6,20 @@ use crate::result::{Activity, EventFigure};
 const GAP: char = '\u{a0}';
 
 /// What stands for a figure that was not measured, or that too few records support.
-pub const MISSING: &str = "\u{2013}";
+pub(crate) const MISSING: &str = "\u{2013}";
 
 /// A duration given in microseconds, as `412 µs`, `1.93 ms` or `24.1 s`.
-pub fn duration(us: f64) -> String {
+pub(crate) fn duration(us: f64) -> String {
     scaled(us, &[(1e6, "s"), (1e3, "ms"), (1.0, "\u{b5}s")])
 }
 
 /// Bytes, as `12.3 MB`.
-pub fn bytes(bytes: f64) -> String {
+pub(crate) fn bytes(bytes: f64) -> String {
     scaled(bytes, &[(1e9, "GB"), (1e6, "MB"), (1e3, "kB"), (1.0, "B")])
 }
 
 /// Bytes per second, as `1.8 GB/s`.
-pub fn bytes_per_s(rate: f64) -> String {
+pub(crate) fn bytes_per_s(rate: f64) -> String {
     bytes(rate) + "/s"
 }
 
@@ -33,7 +33,7 @@ pub(crate) fn of_event(name: &str, figure: EventFigure) -> fn(f64) -> String {
 }
 
 /// A number where room is short, as `1,500` or `20 k`.
-pub fn short(value: f64) -> String {
+pub(crate) fn short(value: f64) -> String {
     if value.abs() < 9_999.5 {
         return whole(value);
     }
@@ -41,7 +41,7 @@ pub fn short(value: f64) -> String {
 }
 
 /// A whole number with its thousands apart, as `1,200,000`.
-pub fn whole(value: f64) -> String {
+pub(crate) fn whole(value: f64) -> String {
     let digits = format!("{:.0}", value.abs());
     let mut text = String::from(if value < -0.5 { "-" } else { "" });
     for (at, digit) in digits.chars().enumerate() {
@@ -54,7 +54,7 @@ pub fn whole(value: f64) -> String {
 }
 
 /// Three significant digits, without zeros that say nothing.
-pub fn number(value: f64) -> String {
+pub(crate) fn number(value: f64) -> String {
     if !value.is_finite() {
         return MISSING.to_owned();
     }
@@ -72,7 +72,7 @@ pub fn number(value: f64) -> String {
 }
 
 /// A figure that may be missing.
-pub fn or_missing(value: Option<f64>, format: impl Fn(f64) -> String) -> String {
+pub(crate) fn or_missing(value: Option<f64>, format: impl Fn(f64) -> String) -> String {
     value.filter(|it| it.is_finite()).map_or_else(|| MISSING.to_owned(), format)
 }
 

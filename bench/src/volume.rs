@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use millrace_net::client::error::Result;
+use millrace_client::error::Result;
 
 use crate::{
     arrivals::Pattern,
@@ -27,17 +27,17 @@ pub(crate) struct Volume {
 }
 
 impl Volume {
-    pub fn add_records(&mut self, records: f64, record_bytes: usize) {
+    pub(crate) fn add_records(&mut self, records: f64, record_bytes: usize) {
         self.records += records;
         self.bytes += records * record_bytes as f64;
     }
 
-    pub fn add_saturation(&mut self, seconds: f64) {
+    pub(crate) fn add_saturation(&mut self, seconds: f64) {
         self.saturated_s += seconds;
     }
 
     /// Adds `count` loads. Fails if a trace cannot be read.
-    pub fn add(&mut self, load: &Scenario, count: u32) -> Result<()> {
+    pub(crate) fn add(&mut self, load: &Scenario, count: u32) -> Result<()> {
         let (seconds, count) = (load.end().as_secs_f64(), f64::from(count));
         let records = match load.arrivals {
             Pattern::Ramp => load.ramp_from.midpoint(load.rate) * seconds,
@@ -60,7 +60,7 @@ impl Volume {
     }
 
     /// What is left after the `finished` loads. Those of a search were never part of the sum.
-    pub fn without(self, finished: Self) -> Self {
+    pub(crate) fn without(self, finished: Self) -> Self {
         if self.has_search {
             return self;
         }
@@ -75,12 +75,12 @@ impl Volume {
     }
 
     /// The bytes of the loads that have a rate.
-    pub fn paced_bytes(&self) -> f64 {
+    pub(crate) fn paced_bytes(&self) -> f64 {
         self.bytes
     }
 
     /// Whether only the cluster limits its rate.
-    pub fn is_unbounded(&self) -> bool {
+    pub(crate) fn is_unbounded(&self) -> bool {
         self.saturated_s > 0.0 || self.limited_bytes > 0.0 || self.has_search
     }
 }

@@ -1,52 +1,50 @@
-//! The data of Millrace: record batches, partition logs, metadata and the shards that own them.
+//! The data of Millrace: partition logs, metadata and the shards that own them.
 //!
 //! Knows nothing of sockets outside [`io`], of Kafka API versions, of Kafka error codes or of the
 //! command line.
 
 #![deny(clippy::print_stderr, reason = "ends the process where nobody reads: `notice!`")]
 
-pub mod acl;
-pub mod batch;
+#[doc(hidden)]
 pub mod cluster;
-pub mod config;
 mod coordination;
 #[cfg(test)]
 #[path = "../tests/memory/counting.rs"]
 mod counting;
-mod crc;
-pub mod error;
 #[doc(hidden)]
-pub mod fields;
-#[cfg(any(test, feature = "fake-io"))]
-pub mod fuzz;
 pub mod group;
-pub mod import;
-pub mod io;
-pub mod limits;
-pub mod log;
-pub mod meta;
-pub mod metrics;
-pub mod node_files;
-pub mod notice;
-mod peer;
-#[cfg(not(feature = "fake-io"))]
-mod planted;
-#[cfg(feature = "fake-io")]
-pub mod planted;
-pub mod quota;
 #[doc(hidden)]
-pub mod random;
+pub mod import;
+#[doc(hidden)]
+pub mod limits;
+#[doc(hidden)]
+pub mod log;
+#[doc(hidden)]
+pub mod meta;
+#[doc(hidden)]
+pub mod metrics;
+#[doc(hidden)]
+pub mod node_files;
+mod peer;
+#[doc(hidden)]
+pub mod quota;
 mod replica;
+#[doc(hidden)]
 pub mod shard;
+#[doc(hidden)]
 pub mod share;
-mod sorted;
 #[cfg(test)]
 #[path = "../../tests/src/speed.rs"]
 mod speed;
-pub mod text;
+#[doc(hidden)]
 pub mod tier;
+#[doc(hidden)]
 pub mod txn;
-pub mod types;
 
+#[doc(hidden)]
+pub use millrace_base::{acl, batch, fields, notice, planted, random, text, types};
+pub use millrace_base::{config, error, io};
+use millrace_base::{crc, sorted};
 #[cfg(any(test, feature = "fake-io"))]
-pub use crc::checksummed_bytes;
+#[doc(hidden)]
+pub use millrace_base::{crc::checksummed_bytes, fuzz};

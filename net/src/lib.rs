@@ -1,4 +1,4 @@
-//! The conversation of Millrace: the wire codec, connections, handlers and the native client.
+//! The [`broker`] of Millrace, with its connections and handlers, and the [`client`].
 //!
 //! Knows nothing of files, flushes or segments.
 
@@ -6,24 +6,33 @@
 
 mod admin;
 pub mod broker;
+#[doc(hidden)]
 pub mod bucket;
-pub mod client;
+#[doc(hidden)]
 pub mod conn;
 #[cfg(test)]
 #[path = "../../engine/tests/memory/counting.rs"]
 mod counting;
+#[doc(hidden)]
 pub mod handler;
+#[doc(hidden)]
 pub mod limits;
+#[doc(hidden)]
 pub mod metrics_page;
 mod monitor;
 mod peer;
-pub mod recorder;
+mod recorder;
 mod registry;
+#[doc(hidden)]
 pub mod security;
+#[doc(hidden)]
 pub mod session;
-pub mod sink;
 #[cfg(test)]
 #[path = "../../tests/src/speed.rs"]
 mod speed;
 mod telemetry;
-pub mod wire;
+
+#[doc(inline)]
+pub use millrace_client as client;
+#[doc(hidden)]
+pub use millrace_client::{sink, wire};

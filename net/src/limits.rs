@@ -6,86 +6,88 @@ mod registry;
 
 use std::time::Duration;
 
+pub use millrace_client::limits::*;
+
 pub use self::overload::*;
 pub(crate) use self::registry::*;
 
 /// Connections over their rate quota that a listener keeps open for the throttle delay. It closes
 /// further ones at once.
-pub const THROTTLED_CONNECTIONS_MAX: usize = 1_000;
+pub(crate) const THROTTLED_CONNECTIONS_MAX: usize = 1_000;
 
 /// Most nodes that one host is to its clients. To each of them every client has a connection and
 /// long polls of its own, and some a thread, which would cost more than the hops that it saves.
-pub const NODES_PER_HOST_MAX: u16 = 8;
+pub(crate) const NODES_PER_HOST_MAX: u16 = 8;
 
 /// How far apart the ids of a host's nodes are. The hosts' own ids are below it, so that no two
 /// nodes of a cluster have the same one.
-pub const NODE_ID_STEP: i32 = millrace_engine::limits::NODE_ID_STEP;
+pub(crate) const NODE_ID_STEP: i32 = millrace_engine::limits::NODE_ID_STEP;
 
 // The last node of any host has an id.
 const _: () = assert!(NODE_ID_STEP.checked_mul(NODES_PER_HOST_MAX as i32).is_some());
 
 /// Partitions that one request asks their owners about at a time, off the hot path.
-pub const PARTITIONS_ASKED_AT_ONCE: usize = 64;
+pub(crate) const PARTITIONS_ASKED_AT_ONCE: usize = 64;
 
 /// Topics of one request that a node of a cluster creates, grows or deletes at a time.
-pub const TOPICS_CHANGED_AT_ONCE: usize = 32;
+pub(crate) const TOPICS_CHANGED_AT_ONCE: usize = 32;
 
 /// How long the heartbeat of a streams group waits for its internal topics to be created.
 pub(crate) const STREAMS_TOPIC_CREATION_WAIT_MS: i32 = 3_000;
 
 /// Groups that one request asks their coordinators about at a time. The answer about one may tell
 /// of all partitions that there are, so few of them are under way.
-pub const GROUPS_ASKED_AT_ONCE: usize = 16;
+pub(crate) const GROUPS_ASKED_AT_ONCE: usize = 16;
 
 /// Longest wait of a FindCoordinator for the topic that holds the groups' records to be made, in
 /// milliseconds; its client asks again.
-pub const OFFSETS_TOPIC_WAIT_MS: i32 = 5_000;
+pub(crate) const OFFSETS_TOPIC_WAIT_MS: i32 = 5_000;
 
 /// Protocols that one member of a group may name. Kafka's clients name one for each way to assign
 /// partitions; each is kept for as long as the member lives.
-pub const MEMBER_PROTOCOLS_MAX: usize = 128;
+pub(crate) const MEMBER_PROTOCOLS_MAX: usize = 128;
 
 /// Requests of one connection that are read and not yet answered. Kafka's clients send at most
 /// five at a time; more are for clients that pipeline without waiting.
-pub const REQUESTS_OPEN_PER_CONNECTION: usize = 32;
+pub(crate) const REQUESTS_OPEN_PER_CONNECTION: usize = 32;
 
 /// A begun frame that gets no bytes for this long leaves the shared receive buffers.
 pub const STALL_SETTLE: Duration = Duration::from_millis(200);
 
 /// A connection that holds up to this many bytes is the last to be closed for memory.
-pub const SMALL_FRAME_BYTES: usize = 64 << 10;
+pub(crate) const SMALL_FRAME_BYTES: usize = 64 << 10;
 
 /// Unsettled pieces of a begun frame, beyond which small ones are copied together.
-pub const FRAME_PIECES_MAX: usize = 32;
+pub(crate) const FRAME_PIECES_MAX: usize = 32;
 
 /// Pieces of a begun frame shorter than this on average are small, in bytes.
-pub const FRAME_PIECE_BYTES_MIN: usize = 2 << 10;
+pub(crate) const FRAME_PIECE_BYTES_MIN: usize = 2 << 10;
 
 /// How often a shard looks for idle and stalled connections.
-pub const SWEEP_INTERVAL: Duration = Duration::from_millis(200);
+pub(crate) const SWEEP_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Looks in the time after which a connection idles too long, while none holds anything.
-pub const IDLE_SWEEPS_PER_TIMEOUT: u32 = 8;
+pub(crate) const IDLE_SWEEPS_PER_TIMEOUT: u32 = 8;
 
 /// The longest pause between two such looks.
-pub const IDLE_SWEEP_INTERVAL_MAX: Duration = Duration::from_secs(10);
+pub(crate) const IDLE_SWEEP_INTERVAL_MAX: Duration = Duration::from_secs(10);
 
 /// How often a stopping shard looks whether its connections have ended.
-pub const DRAIN_INTERVAL: Duration = Duration::from_millis(5);
+pub(crate) const DRAIN_INTERVAL: Duration = Duration::from_millis(5);
 
 /// A begun frame that gets no bytes for this long ends its connection, and so does one that is not
 /// complete this long after its first byte and the time that its bytes take at the least rate.
-pub const FRAME_DEADLINE: Duration = Duration::from_secs(30);
+pub(crate) const FRAME_DEADLINE: Duration = Duration::from_secs(30);
 
 /// The least rate of a client's frames, see [`FRAME_DEADLINE`].
-pub const FRAME_RATE_MIN_BYTES_PER_S: u64 = 16 << 10;
+pub(crate) const FRAME_RATE_MIN_BYTES_PER_S: u64 = 16 << 10;
 
 /// Most bytes of an answer handed to the kernel at a time; taken pieces give their memory back.
-pub const SEND_PIECE_BYTES: usize = 1 << 20;
+pub(crate) const SEND_PIECE_BYTES: usize = 1 << 20;
 
 /// The fetch responses of fast consumers may hold a shard's buffers divided by this. Those of slow
 /// consumers may hold as much again.
-pub const UNSENT_SHARE: usize = 4;
+pub(crate) const UNSENT_SHARE: usize = 4;
 
 /// A consumer is slow if its socket needs this long to take a response.
 pub(crate) const SLOW_RESPONSE_TIME: Duration = Duration::from_secs(1);
@@ -94,19 +96,19 @@ pub(crate) const SLOW_RESPONSE_TIME: Duration = Duration::from_secs(1);
 pub(crate) const RESPONSE_COPY_BYTES: usize = 64 << 10;
 
 /// How long a client may read nothing while others wait for the memory of its queued requests.
-pub const UNSENT_GRACE: Duration = Duration::from_secs(5);
+pub(crate) const UNSENT_GRACE: Duration = Duration::from_secs(5);
 
 /// How long a consumer may read nothing while the memory for responses is short. This is the Java
 /// client's default `request.timeout.ms`.
 pub(crate) const UNREAD_RECORDS_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Shortest time that DeleteRecords waits for a disk, in milliseconds, whatever its `timeout.ms`.
-pub const DELETION_WAIT_MIN_MS: i32 = 1_000;
+pub(crate) const DELETION_WAIT_MIN_MS: i32 = 1_000;
 
 /// Memory of answers that clients have not taken outside the shard's pools, in bytes; beyond it the
 /// largest ones end their connections at once. Answers lie there while [`ANSWER_BUDGET_BYTES`] are
 /// spent.
-pub const UNSENT_OWN_BYTES_PER_SHARD: usize = 128 << 20;
+pub(crate) const UNSENT_OWN_BYTES_PER_SHARD: usize = 128 << 20;
 
 /// The part of that for records from the bucket in share responses. Beyond it, share fetches wait.
 pub(crate) const SHARE_DOWNLOAD_BYTES_PER_SHARD: usize = UNSENT_OWN_BYTES_PER_SHARD / 2;
@@ -129,16 +131,16 @@ const _: () = assert!(UNSENT_OWN_BYTES_PER_SHARD >= 2 * DESCRIBED_BYTES_MAX);
 
 /// Longest header of a request, in bytes: a client id of 32 KiB, and as much again for the tagged
 /// fields that nobody knows yet.
-pub const REQUEST_HEADER_BYTES_MAX: usize = 64 << 10;
+pub(crate) const REQUEST_HEADER_BYTES_MAX: usize = 64 << 10;
 
 /// The largest request other than Produce, Fetch, JoinGroup and SyncGroup, in bytes.
-pub const PLAIN_REQUEST_CAP_BYTES: usize = (1 << 20) + REQUEST_HEADER_BYTES_MAX;
+pub(crate) const PLAIN_REQUEST_CAP_BYTES: usize = (1 << 20) + REQUEST_HEADER_BYTES_MAX;
 
 /// Largest Fetch, in bytes: all partitions that there may be, each of a topic of its own and in a
 /// consumer's longest form of those versions that name topics by their ids. The versions before
 /// name them in full: there it is all partitions as long as names are 26 bytes on average, or
 /// topics have several partitions each.
-pub const FETCH_REQUEST_CAP_BYTES: usize = 6 << 20;
+pub(crate) const FETCH_REQUEST_CAP_BYTES: usize = 6 << 20;
 
 /// Bytes of one partition of a Fetch: index, epochs, offsets, limit, and no tags.
 const FETCH_PARTITION_BYTES: usize = 33;
@@ -154,7 +156,7 @@ const _: () = assert!(
 
 /// What a Fetch takes while it waits, in units of its own length: for each of its partitions, which
 /// are 16 bytes or more, what to read and who waits for it.
-pub const FETCH_MEMORY_FACTOR: usize = 10;
+pub(crate) const FETCH_MEMORY_FACTOR: usize = 10;
 
 /// The share sessions of one connection. A consumer needs one.
 pub(crate) const SHARE_SESSIONS_PER_CONNECTION: usize = 16;
@@ -165,21 +167,21 @@ pub(crate) const SHARE_UNKNOWN_PARTITIONS_MAX: usize = 1_000;
 
 /// Memory of the fetch sessions of one shard, in bytes. Beyond it readers get none, and name all of
 /// their partitions in each request.
-pub const SESSIONS_BYTES_PER_SHARD: usize = 64 << 20;
+pub(crate) const SESSIONS_BYTES_PER_SHARD: usize = 64 << 20;
 
 /// Memory of the watches that a shard's connections keep between their fetches, in bytes. A
 /// partition takes 200 to 400. Beyond it, each fetch of a connection visits all its partitions.
 pub(crate) const WATCH_BYTES_PER_SHARD: usize = 64 << 20;
 
 /// Memory of a single fetch session, in bytes: some sixteen thousand partitions.
-pub const SESSION_BYTES_MAX: usize = 8 << 20;
+pub(crate) const SESSION_BYTES_MAX: usize = 8 << 20;
 
 /// What a partition takes in a fetch session, in bytes, about: itself with its place there, and as
 /// part of the fetch that waits for all of them, see [`FETCH_MEMORY_FACTOR`].
-pub const SESSION_PARTITION_BYTES: usize = 512;
+pub(crate) const SESSION_PARTITION_BYTES: usize = 512;
 
 /// What a topic takes in a fetch session besides its name, in bytes, about.
-pub const SESSION_TOPIC_BYTES: usize = 256;
+pub(crate) const SESSION_TOPIC_BYTES: usize = 256;
 
 // One session leaves room for others, and a usual one is small beside it.
 const _: () = assert!(
@@ -189,7 +191,7 @@ const _: () = assert!(
 
 /// After this long without a request a fetch session gives way to any other, and after this long a
 /// smaller one to a larger, in milliseconds; Kafka's.
-pub const SESSION_SETTLED_MS: u64 = 120_000;
+pub(crate) const SESSION_SETTLED_MS: u64 = 120_000;
 
 /// Memory of the requests of one shard that wait for their turn or for their answer, in bytes;
 /// beyond it those connections end whose requests are largest.
@@ -200,13 +202,13 @@ const _: () = assert!(QUEUED_BYTES_PER_SHARD > 2 * FETCH_REQUEST_CAP_BYTES * FET
 
 /// Memory of the large decoded requests of one shard, in bytes, or one alone of any size; others
 /// wait for their turn as they came, see `handler::ROWS` for what each may take.
-pub const DECODED_LARGE_BYTES_PER_SHARD: usize = 96 << 20;
+pub(crate) const DECODED_LARGE_BYTES_PER_SHARD: usize = 96 << 20;
 
 /// The same for small ones, which wait for no large one.
-pub const DECODED_SMALL_BYTES_PER_SHARD: usize = 32 << 20;
+pub(crate) const DECODED_SMALL_BYTES_PER_SHARD: usize = 32 << 20;
 
 /// Most memory that a small one may take when it is decoded, in bytes; some hundred topics fit.
-pub const DECODED_SMALL_BYTES: usize = 1 << 20;
+pub(crate) const DECODED_SMALL_BYTES: usize = 1 << 20;
 
 /// A body up to this long is decoded whatever others hold, in bytes: when a disk is stuck and large
 /// requests wait for it, clients still find their leaders. Some dozens of topics fit.
@@ -214,7 +216,7 @@ pub const DECODED_AT_ONCE_BYTES: usize = 2 << 10;
 
 /// How long a shard works on one Produce request before it yields to other tasks, in nanoseconds.
 /// It finishes the current batch first.
-pub const PRODUCE_TIME_SLICE_NS: u64 = 200_000;
+pub(crate) const PRODUCE_TIME_SLICE_NS: u64 = 200_000;
 
 /// The bytes of uncompressed batches after which a Produce request reads the clocks again.
 pub(crate) const PRODUCE_UNTIMED_BYTES: usize = 16 << 10;
@@ -227,11 +229,11 @@ pub(crate) const UNTIMED_BATCH_BYTES_MIN: usize = 1 << 10;
 pub const RECORDS_NAMED_PER_PRODUCE: usize = 4 * millrace_engine::limits::RECORD_ERRORS_MAX;
 
 /// Bytes of a request that a shard copies between two turns of its other tasks.
-pub const MOVED_AT_A_TIME_BYTES: usize = 256 << 10;
+pub(crate) const MOVED_AT_A_TIME_BYTES: usize = 256 << 10;
 
 /// Largest Fetch or commit that lets later requests of its connection start, in bytes; some
 /// thousand partitions. A longer one waits alone, so that waiting copies stay small together.
-pub const WAITING_REQUEST_BYTES: usize = 64 << 10;
+pub(crate) const WAITING_REQUEST_BYTES: usize = 64 << 10;
 
 /// For how long fetches wait only briefly after their consumer may have found a new partition here.
 pub(crate) const SHORT_FETCHES_FOR: Duration = Duration::from_secs(1);
@@ -251,15 +253,15 @@ const _: () =
 pub const DESCRIBED_BYTES_MAX: usize = 64 << 20;
 
 /// Characters of a refusal that a client is told.
-pub const MESSAGE_CHARS: usize = 1_000;
+pub(crate) const MESSAGE_CHARS: usize = 1_000;
 
 /// An answer about groups that takes more than this waits for its turn among the long ones, in
 /// bytes; the offsets of some hundred partitions fit.
-pub const DESCRIBED_AT_ONCE_BYTES: usize = 64 << 10;
+pub(crate) const DESCRIBED_AT_ONCE_BYTES: usize = 64 << 10;
 
 /// Resources, new topics or groups that a shard describes between two turns of its other tasks.
 /// Requests about as many resources or topics are answered one at a time.
-pub const DESCRIBED_AT_A_TIME: usize = 64;
+pub(crate) const DESCRIBED_AT_A_TIME: usize = 64;
 
 /// The partitions, settings or other small entries that a shard adds to a response in one step.
 pub(crate) const ENTRIES_PER_STEP: usize = 500;
@@ -272,10 +274,10 @@ pub(crate) const ENCODED_IN_PLACE_BYTES: usize = 256 << 10;
 
 /// DeleteRecords of single partitions that one shard has under way: they go on when their clients
 /// wait no longer.
-pub const DELETING_PER_SHARD: usize = 1024;
+pub(crate) const DELETING_PER_SHARD: usize = 1024;
 
 /// Memory of one shard for the headers of answers, in bytes.
-pub const ANSWER_BUDGET_BYTES: usize = 32 << 20;
+pub(crate) const ANSWER_BUDGET_BYTES: usize = 32 << 20;
 
 /// Longest wait at a stop for connections to get the answers they are owed.
 pub const DRAIN_DEADLINE: Duration = Duration::from_secs(5);
@@ -298,28 +300,28 @@ pub(crate) const STARTUP_TOPIC_BACKOFF: Duration = Duration::from_millis(100);
 
 /// Pause after a failed accept: descriptors or memory are short, and come back with connections
 /// that end. The backlog keeps clients waiting meanwhile.
-pub const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
+pub(crate) const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 
 /// Shortest time between two complaints about failed accepts.
-pub const ACCEPT_REPORT_INTERVAL: Duration = Duration::from_secs(10);
+pub(crate) const ACCEPT_REPORT_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Connections to the metrics listener; the oldest gives way to one more.
-pub const METRICS_CLIENTS: usize = 16;
+pub(crate) const METRICS_CLIENTS: usize = 16;
 
 /// Longest life of such a connection: as long as Prometheus waits by default.
-pub const METRICS_DEADLINE: Duration = Duration::from_secs(10);
+pub(crate) const METRICS_DEADLINE: Duration = Duration::from_secs(10);
 
 /// Longest request for that page, in bytes.
-pub const METRICS_REQUEST_BYTES: usize = 8 << 10;
+pub(crate) const METRICS_REQUEST_BYTES: usize = 8 << 10;
 
 /// Most header fields of one.
-pub const METRICS_HEADERS: usize = 64;
+pub(crate) const METRICS_HEADERS: usize = 64;
 
 /// How often a shard reports to the metrics, and the console's charts get a point.
 pub const REPORT_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Reports of one shard that wait for the metrics thread. After that the shard keeps its counts.
-pub const REPORTS_QUEUED_MAX: usize = 8;
+pub(crate) const REPORTS_QUEUED_MAX: usize = 8;
 
 /// The bytes of the name and attributes of a series that a client pushes.
 pub(crate) const CLIENT_SERIES_BYTES_MAX: usize = 1024;
@@ -337,52 +339,52 @@ pub(crate) const CLIENT_SERIES_KEPT_MIN: Duration = Duration::from_secs(60);
 pub(crate) const CLIENT_LABEL_CHARS: usize = 255;
 
 /// A shard samples its logs once per [`REPORT_INTERVAL`] for each so many logs that it has.
-pub const LOGS_SAMPLED_PER_INTERVAL: usize = 2_000;
+pub(crate) const LOGS_SAMPLED_PER_INTERVAL: usize = 2_000;
 
 /// The traffic rates of a shard count as 0 after it has not reported for this long.
-pub const RATES_STALE_AFTER: Duration = Duration::from_secs(3);
+pub(crate) const RATES_STALE_AFTER: Duration = Duration::from_secs(3);
 
 /// `/livez` fails after a shard has not reported for this long.
-pub const SHARD_STUCK_AFTER: Duration = Duration::from_secs(30);
+pub(crate) const SHARD_STUCK_AFTER: Duration = Duration::from_secs(30);
 
 /// The latency quantiles under the JMX exporter's names cover between one and two of these.
-pub const QUANTILE_WINDOW: Duration = Duration::from_secs(30);
+pub(crate) const QUANTILE_WINDOW: Duration = Duration::from_secs(30);
 
 /// Log lines about refused connections, per shard and `EVENT_LINES_PERIOD` of the engine.
-pub const REFUSAL_LINES_MAX: u32 = 3;
+pub(crate) const REFUSAL_LINES_MAX: u32 = 3;
 
 /// Partitions that one log line about elections or ISR changes lists.
-pub const PARTITIONS_PER_LINE: usize = 8;
+pub(crate) const PARTITIONS_PER_LINE: usize = 8;
 
 /// The longest group ID that is a label, in bytes. Groups with longer ones count as `(other)`.
-pub const GROUP_LABEL_BYTES_MAX: usize = 255;
+pub(crate) const GROUP_LABEL_BYTES_MAX: usize = 255;
 
 /// The timeout of each call that measures consumer lag.
-pub const LAG_CALL_TIMEOUT_MS: u64 = 2_000;
+pub(crate) const LAG_CALL_TIMEOUT_MS: u64 = 2_000;
 
 /// The lag in seconds of every partition is sampled once in so many measurements at least.
-pub const LAG_SAMPLE_EVERY: u32 = 3;
+pub(crate) const LAG_SAMPLE_EVERY: u32 = 3;
 
 /// Records that one lag measurement fetches for their timestamps, beyond those that are due.
-pub const LAG_EXTRA_LOOKUPS: usize = 128;
+pub(crate) const LAG_EXTRA_LOOKUPS: usize = 128;
 
 /// The pause after a lag measurement for each group, which bounds its CPU.
-pub const LAG_PAUSE_PER_CALL: Duration = Duration::from_millis(10);
+pub(crate) const LAG_PAUSE_PER_CALL: Duration = Duration::from_millis(10);
 
 /// The same for each fetched record.
-pub const LAG_PAUSE_PER_LOOKUP: Duration = Duration::from_millis(2);
+pub(crate) const LAG_PAUSE_PER_LOOKUP: Duration = Duration::from_millis(2);
 
 /// The same for each committed offset.
-pub const LAG_PAUSE_PER_OFFSET: Duration = Duration::from_micros(500);
+pub(crate) const LAG_PAUSE_PER_OFFSET: Duration = Duration::from_micros(500);
 
 /// Lag of groups on other nodes is measured for this long after a console has asked for it.
-pub const CONSOLE_WATCH: Duration = Duration::from_secs(15);
+pub(crate) const CONSOLE_WATCH: Duration = Duration::from_secs(15);
 
 /// Points of the console's charts.
-pub const CONSOLE_POINTS: usize = 300;
+pub(crate) const CONSOLE_POINTS: usize = 300;
 
 /// Rows of one page of a table in the console.
-pub const CONSOLE_ROWS: usize = 25;
+pub(crate) const CONSOLE_ROWS: usize = 25;
 
 /// Threads that ask the cluster on behalf of the console.
 pub(crate) const CONSOLE_WORKERS: usize = 3;
@@ -429,50 +431,17 @@ pub(crate) const CONSOLE_SAMPLE_INTERVAL: Duration = Duration::from_millis(1_500
 /// The same for each replica, which bounds the CPU time of sampling a large cluster.
 pub(crate) const CONSOLE_SAMPLE_PAUSE_PER_REPLICA: Duration = Duration::from_micros(200);
 
-/// Partitions of every topic of a sink that is told no other number.
-pub const SINK_PARTITIONS: i32 = 12;
-
-/// Longest request that a sink takes, and the memory for the answers of each connection, in bytes.
-pub const SINK_BUDGET_BYTES: usize = 8 << 20;
-
-/// What a sink reads ahead on each connection, in bytes.
-pub const SINK_READ_BYTES: usize = 16 << 10;
-
-/// The most partitions in one Metadata response of a sink.
-pub(crate) const SINK_DESCRIBED_PARTITIONS: usize = 100_000;
-
-/// The most connections of a durable sink.
-pub(crate) const SINK_CONNECTIONS: usize = 4_096;
-
-/// The most responses that wait on one of them.
-pub(crate) const SINK_RESPONSES: usize = 64;
-
-/// A durable sink stops reading while its next commit has this many bytes.
-pub(crate) const SINK_GROUP_BYTES: usize = 32 << 20;
-
-/// The second writes in flight of a sink that writes twice.
-pub(crate) const SINK_SECOND_WRITES: usize = 8;
-
-/// The default total size of a sink's reused files.
-pub(crate) const SINK_REUSED_BYTES: u64 = 1 << 30;
-
-/// The step in which a sink preallocates a fresh file.
-pub(crate) const SINK_ALLOCATE_BYTES: u64 = 64 << 20;
-
-/// A sink leaves this much of a disk free, or a tenth of the disk if that is less.
-pub(crate) const SINK_FREE_BYTES: u64 = 4 << 30;
-
 /// The memory of a shard's client connections that have not authenticated yet, in bytes.
-pub const UNAUTHENTICATED_BYTES_PER_SHARD: usize = 32 << 20;
+pub(crate) const UNAUTHENTICATED_BYTES_PER_SHARD: usize = 32 << 20;
 
 /// The same for the connections of other nodes, on each shard and on the control thread.
-pub const UNAUTHENTICATED_PEERS_BYTES: usize = 8 << 20;
+pub(crate) const UNAUTHENTICATED_PEERS_BYTES: usize = 8 << 20;
 
 /// What such a connection is charged before it has sent anything, in bytes.
-pub const UNAUTHENTICATED_BASE_BYTES: usize = 24 << 10;
+pub(crate) const UNAUTHENTICATED_BASE_BYTES: usize = 24 << 10;
 
 /// The bytes after which a handshake between nodes must be complete.
-pub const PEER_HANDSHAKE_BYTES_MAX: usize = 64 << 10;
+pub(crate) const PEER_HANDSHAKE_BYTES_MAX: usize = 64 << 10;
 
 /// How often a starting node looks whether it has the ACLs, to check its anonymous links again.
 pub(crate) const PEER_ACL_POLL: Duration = Duration::from_millis(50);
@@ -484,22 +453,10 @@ pub(crate) const PEER_ACCESS_POLL: Duration = Duration::from_secs(1);
 pub(crate) const DECOY_SECRET_WAIT_MS: i32 = 5_000;
 
 /// The pause before a node tries again to authenticate to another.
-pub const PEER_REFUSED_PAUSE: Duration = Duration::from_millis(500);
-
-/// The largest buffer for encrypted or decrypted bytes.
-pub const TLS_BUFFER_BYTES: usize = 64 << 10;
-
-/// The bytes that a connection encrypts before it sends them. Their records fit four buffers.
-pub const TLS_SEND_BYTES: usize = 240 << 10;
+pub(crate) const PEER_REFUSED_PAUSE: Duration = Duration::from_millis(500);
 
 /// The longest SASL session that a client is told, in ms. Clients convert it to nanoseconds.
-pub const SASL_SESSION_MAX_MS: u64 = 365 * 24 * 3_600_000;
-
-/// The largest key store, trust store, key set or token response, in bytes.
-pub const SECURITY_FILE_BYTES_MAX: usize = 4 << 20;
-
-/// The time for one call to an OAuth provider.
-pub const IDENTITY_PROVIDER_TIMEOUT: Duration = Duration::from_secs(10);
+pub(crate) const SASL_SESSION_MAX_MS: u64 = 365 * 24 * 3_600_000;
 
 /// The time limit of a request to the bucket, without the time for its bytes.
 pub(crate) const BUCKET_TIMEOUT: Duration = Duration::from_secs(30);
@@ -509,9 +466,6 @@ pub(crate) const BUCKET_SLOWEST_BYTES_PER_S: usize = 256 << 10;
 
 /// The time limit of a connection to the store, with its TLS handshake.
 pub(crate) const BUCKET_CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
-
-/// An idle HTTP connection is not used again after this long. Amazon S3 closes it after 20 s.
-pub(crate) const HTTP_CONNECTION_IDLE: Duration = Duration::from_secs(15);
 
 /// The blocks that a broker downloads at a time.
 pub(crate) const BUCKET_READS_AT_ONCE: usize = 128;
@@ -535,10 +489,10 @@ pub(crate) const BUCKET_PAGE_KEYS: usize = 1000;
 pub(crate) const BUCKET_LEFTOVER_AGE: Duration = Duration::from_secs(3600);
 
 /// The pause before keys are fetched again after a failure, or for a token with an unknown key.
-pub const KEY_SET_PAUSE: Duration = Duration::from_secs(10);
+pub(crate) const KEY_SET_PAUSE: Duration = Duration::from_secs(10);
 
 /// With an authorizer, the longest wait of a Fetch, which ACLs are checked before.
-pub const AUTHORIZED_FETCH_WAIT_MAX_MS: i32 = 30_000;
+pub(crate) const AUTHORIZED_FETCH_WAIT_MAX_MS: i32 = 30_000;
 
 /// A Fetch stops waiting this long before its SASL session ends, so that the requests which are
 /// queued after it still run within the session.
@@ -546,19 +500,16 @@ pub(crate) const SESSION_END_MARGIN_MS: u64 = 100;
 
 /// How long a connection stays open after the response to a failed login. kafka-python discards a
 /// response that it reads together with the end of the connection.
-pub const FAILED_LOGIN_LINGER: Duration = Duration::from_millis(100);
-
-/// The longest SCRAM message, in bytes. A server keeps several copies of its nonce.
-pub const SCRAM_MESSAGE_BYTES_MAX: usize = 4 << 10;
+pub(crate) const FAILED_LOGIN_LINGER: Duration = Duration::from_millis(100);
 
 /// How long the metrics listener checks no password of a user at an address after a wrong one.
-pub const HTTP_LOGIN_PAUSE: Duration = Duration::from_millis(100);
+pub(crate) const HTTP_LOGIN_PAUSE: Duration = Duration::from_millis(100);
 
 /// The wrong passwords of all users at one address within this many such pauses.
 pub(crate) const HTTP_LOGIN_FAILURES: u32 = 10;
 
 /// The characters of a name or a reason that an audit line shows.
-pub const AUDIT_TEXT_CHARS: usize = 300;
+pub(crate) const AUDIT_TEXT_CHARS: usize = 300;
 
 /// A shard of a cluster member reserves another block once it has fewer producer IDs than this.
 pub(crate) const PRODUCER_IDS_LOW: i64 = 500;

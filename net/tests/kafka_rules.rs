@@ -18,6 +18,8 @@ mod fetch;
 mod group_offsets;
 #[path = "kafka_rules/groups.rs"]
 mod groups;
+#[path = "kafka_rules/idle_partitions.rs"]
+mod idle_partitions;
 #[path = "kafka_rules/internal_topics.rs"]
 mod internal_topics;
 #[path = "kafka_rules/keyed.rs"]

@@ -21,10 +21,10 @@ import org.apache.kafka.common.protocol.MessageUtil;
 import org.apache.kafka.common.record.internal.MemoryRecords;
 
 /**
- * Writes the golden frames of net/src/wire/fixtures with Apache Kafka's own classes, so that no
+ * Writes the golden frames of net/client/src/wire/fixtures with Apache Kafka's own classes, so that no
  * byte of them comes from Millrace. Every message is filled from Kafka's JSON schema. Run by hand:
  *
- *   java -cp "KAFKA_LIB/*" tests/golden/GoldenFrames.java net/src/wire/fixtures
+ *   java -cp "KAFKA_LIB/*" tests/golden/GoldenFrames.java net/client/src/wire/fixtures
  *
  * A line is: direction, version, variant, and header with body in hex, without the length.
  * Variants: "default" as Kafka constructs it, "null" with null wherever the schema allows it (but

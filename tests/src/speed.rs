@@ -3,6 +3,8 @@
 //! A slow or busy host misses such bounds with a correct broker, so the default run leaves them
 //! out. `.ci/long` sets the variable. The tests of other crates include this file by its path.
 
+#![allow(unreachable_pub, reason = "it is public only in the crate of the suites")]
+
 use std::time::Duration;
 
 /// The limit on a wait for something that is sure to happen. Only a hang reaches it.

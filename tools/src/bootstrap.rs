@@ -24,14 +24,14 @@ use crate::{
 const DEFAULT_PORT: u16 = 9092;
 
 /// Whom a command asks that is told of no server.
-pub const DEFAULT_SERVERS: &str = "localhost:9092";
+pub(crate) const DEFAULT_SERVERS: &str = "localhost:9092";
 
 /// What to do instead of `--bootstrap-controller`, for all but describing the quorum.
-pub const ANY_BROKER: &str = "use --bootstrap-server; every broker takes admin requests";
+pub(crate) const ANY_BROKER: &str = "use --bootstrap-server; every broker takes admin requests";
 
 /// Which cluster.
 #[derive(Clone, Debug, Args)]
-pub struct Bootstrap {
+pub(crate) struct Bootstrap {
     /// Comma-separated bootstrap brokers [default: those of the profile, or localhost:9092]
     #[arg(long, short = 'b', visible_alias = "broker-list", value_name = "HOST:PORT")]
     bootstrap_server: Option<String>,
@@ -45,7 +45,7 @@ pub struct Bootstrap {
 }
 
 /// The settings of an admin client, a producer or a consumer.
-pub trait ClientSettings {
+pub(crate) trait ClientSettings {
     /// The part that all clients share.
     fn client(&mut self) -> &mut ClientConfig;
 
@@ -109,7 +109,7 @@ impl ClientSettings for ShareConfig {
 
 impl Bootstrap {
     /// The cluster that other flags name. The default profile does not apply.
-    pub fn explicit(servers: Option<String>, profile: Option<String>) -> Self {
+    pub(crate) fn explicit(servers: Option<String>, profile: Option<String>) -> Self {
         Self {
             bootstrap_server: servers,
             zookeeper: None,
@@ -119,13 +119,13 @@ impl Bootstrap {
     }
 
     /// Whether the command waits for a cluster that is starting.
-    pub fn startup(&self) -> Startup {
+    pub(crate) fn startup(&self) -> Startup {
         self.startup
     }
 
     /// The schema registry of the same cluster, unless `url` names one. `arguments` are the
     /// client's own settings.
-    pub fn registry(
+    pub(crate) fn registry(
         &self,
         url: Option<&str>,
         file: Option<&Path>,
@@ -143,7 +143,7 @@ impl Bootstrap {
 
     /// Fills in `config`, and returns its TLS and SASL part. The sources are, weakest first: the
     /// profile, the file of `--command-config`, the `name=value` arguments of `flag`, and `-b`.
-    pub fn configure(
+    pub(crate) fn configure(
         &self,
         config: &mut impl ClientSettings,
         file: Option<&Path>,
@@ -179,7 +179,7 @@ impl Bootstrap {
 
 /// The servers of a command line. `--zookeeper` counts only without `--bootstrap-server`, and
 /// always gets a warning.
-pub fn servers(bootstrap_server: Option<String>, zookeeper: Option<&str>) -> Option<String> {
+pub(crate) fn servers(bootstrap_server: Option<String>, zookeeper: Option<&str>) -> Option<String> {
     let Some(zookeeper) = zookeeper else { return bootstrap_server };
     let servers = bootstrap_server.unwrap_or_else(|| from_zookeeper(zookeeper));
     millrace_engine::notice!(
@@ -189,13 +189,13 @@ pub fn servers(bootstrap_server: Option<String>, zookeeper: Option<&str>) -> Opt
 }
 
 /// Says why something is not done yet that is tried again.
-pub fn report_retry(error: &ClientError) {
+pub(crate) fn report_retry(error: &ClientError) {
     millrace_engine::notice!("millrace: trying again: {error}");
 }
 
 /// Which cluster, for a command that only administers it.
 #[derive(Clone, Debug, Args)]
-pub struct Administration {
+pub(crate) struct Administration {
     #[command(flatten)]
     bootstrap: Bootstrap,
     /// Client properties file, with Kafka's setting names
@@ -208,12 +208,12 @@ pub struct Administration {
 
 impl Administration {
     /// The file of `--command-config`.
-    pub fn command_config(&self) -> Option<&Path> {
+    pub(crate) fn command_config(&self) -> Option<&Path> {
         self.command_config.as_deref()
     }
 
     /// What a client needs to reach the cluster.
-    pub fn config(&self) -> Outcome<(ClientConfig, ClientSecurity)> {
+    pub(crate) fn config(&self) -> Outcome<(ClientConfig, ClientSecurity)> {
         let mut config = ClientConfig::new(DEFAULT_SERVERS);
         let security = self.bootstrap.configure(&mut config, self.command_config(), ("", &[]))?;
         if let Some(timeout_ms) = self.timeout_ms {
@@ -224,7 +224,7 @@ impl Administration {
 
     /// As [`Administration::config`], for `servers` that another flag has named. A script waits
     /// here until one of them responds.
-    pub fn config_at(&self, servers: &str) -> Outcome<(ClientConfig, ClientSecurity)> {
+    pub(crate) fn config_at(&self, servers: &str) -> Outcome<(ClientConfig, ClientSecurity)> {
         let mut redirected = self.clone();
         redirected.bootstrap.bootstrap_server = Some(servers.to_owned());
         let (config, security) = redirected.config()?;
@@ -237,19 +237,19 @@ impl Administration {
     }
 
     /// The value of `--timeout-ms`.
-    pub fn timeout_ms(&self) -> Option<u64> {
+    pub(crate) fn timeout_ms(&self) -> Option<u64> {
         self.timeout_ms
     }
 
     /// An admin client for details that a command can do without. It gives up after three seconds.
-    pub fn connect_briefly(&self) -> Outcome<Admin> {
+    pub(crate) fn connect_briefly(&self) -> Outcome<Admin> {
         let (mut config, security) = self.config()?;
         config.default_api_timeout_ms = self.timeout_ms.unwrap_or(3_000);
         Ok(Admin::connect_secured(config, &security)?)
     }
 
     /// An admin client, connected, that says on standard error what keeps it waiting.
-    pub fn connect(&self) -> Outcome<Admin> {
+    pub(crate) fn connect(&self) -> Outcome<Admin> {
         let (config, security) = self.config()?;
         let connect = || Admin::connect_secured(config.clone(), &security);
         let mut admin = self.bootstrap.startup.connect(config.default_api_timeout_ms, connect)?;
@@ -260,14 +260,14 @@ impl Administration {
 
 /// The flag of `kafka-metadata-quorum.sh` that its actions other than `describe` refuse.
 #[derive(Clone, Debug, Args)]
-pub struct BrokersOnly {
+pub(crate) struct BrokersOnly {
     #[arg(long, hide = true, value_name = "HOST:PORT")]
     bootstrap_controller: Option<String>,
 }
 
 impl BrokersOnly {
     /// Fails if the flag is given.
-    pub fn check(&self) -> Outcome {
+    pub(crate) fn check(&self) -> Outcome {
         let text = format!("--bootstrap-controller only describes the quorum: {ANY_BROKER}");
         self.bootstrap_controller.as_ref().map_or(Ok(()), |_| Err(Failure::line(text)))
     }

@@ -12,7 +12,7 @@ use clap::{
 };
 
 /// Adds to the help of each flag that a plain argument can replace.
-pub fn with_help(root: Command) -> Command {
+pub(crate) fn with_help(root: Command) -> Command {
     map_commands(root, &|family, command| {
         let flags = replaceable(family, &command);
         command.mut_args(|arg| {
@@ -28,12 +28,12 @@ pub fn with_help(root: Command) -> Command {
 }
 
 /// Whether the subcommand that `arguments` name has the argument `id`.
-pub fn takes(root: &Command, arguments: &[OsString], id: &str) -> bool {
+pub(crate) fn takes(root: &Command, arguments: &[OsString], id: &str) -> bool {
     has(subcommand(root, arguments), id)
 }
 
 /// Parses `arguments`, the first of which is the program.
-pub fn parse(root: Command, arguments: &[OsString]) -> Result<ArgMatches, clap::Error> {
+pub(crate) fn parse(root: Command, arguments: &[OsString]) -> Result<ArgMatches, clap::Error> {
     let error = match root.clone().try_get_matches_from(arguments) {
         Err(error) if error.kind() == ErrorKind::UnknownArgument => error,
         parsed => return parsed,

@@ -40,7 +40,7 @@ const REGISTRY: &str = "millrace.registry.listener";
 
 /// Start a cluster on this machine, and stop it with Ctrl-C
 #[derive(Debug, Args)]
-pub struct DevCluster {
+pub(crate) struct DevCluster {
     /// Number of nodes, each a broker and a controller
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u16).range(2..=9))]
     nodes: u16,
@@ -75,7 +75,7 @@ fn about(path: &Path) -> impl Fn(std::io::Error) -> Failure {
 
 impl DevCluster {
     /// Runs the nodes until SIGINT or SIGTERM, or until all have ended.
-    pub fn run(self) -> Outcome {
+    pub(crate) fn run(self) -> Outcome {
         if let Some(wrong) = self.set.iter().find(|it| !it.contains('=') || it.contains('\n')) {
             return Err(Failure::line(format!("--set {wrong}: write it as NAME=VALUE")));
         }

@@ -6,7 +6,7 @@ use millrace_net::client::error::ClientError;
 
 /// The end of a command that did not do what it was asked.
 #[derive(Debug)]
-pub enum Failure {
+pub(crate) enum Failure {
     /// What went wrong and what to do, in one line; exit code 1.
     Line(String),
     /// As [`Failure::Line`], with an exit code of its own.
@@ -18,16 +18,16 @@ pub enum Failure {
 }
 
 /// What a command ends with.
-pub type Outcome<T = ()> = Result<T, Failure>;
+pub(crate) type Outcome<T = ()> = Result<T, Failure>;
 
 impl Failure {
     /// A failure with one line.
-    pub fn line(message: impl Into<String>) -> Self {
+    pub(crate) fn line(message: impl Into<String>) -> Self {
         Self::Line(message.into())
     }
 
     /// The failure of output that precedes a change. A reader that has gone is then no success.
-    pub fn before_change(self) -> Self {
+    pub(crate) fn before_change(self) -> Self {
         match self {
             Self::ReaderGone => Self::line("standard output was closed; nothing was changed"),
             other => other,
@@ -35,7 +35,7 @@ impl Failure {
     }
 
     /// A failed write of output.
-    pub fn output(error: &io::Error) -> Self {
+    pub(crate) fn output(error: &io::Error) -> Self {
         if error.kind() == io::ErrorKind::BrokenPipe {
             return Self::ReaderGone;
         }
@@ -67,7 +67,7 @@ impl From<millrace_engine::error::Error> for Failure {
 }
 
 /// Says what went wrong, if anything, and makes the process's exit code.
-pub fn exit_code(outcome: Outcome) -> ExitCode {
+pub(crate) fn exit_code(outcome: Outcome) -> ExitCode {
     match outcome {
         Ok(()) | Err(Failure::ReaderGone) => ExitCode::SUCCESS,
         Err(Failure::Line(message) | Failure::Incomplete(message)) => {

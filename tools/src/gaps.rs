@@ -15,28 +15,31 @@ const NAMED_MAX: usize = 10;
 
 /// Each missing part, with its cause.
 #[derive(Debug, Default)]
-#[must_use]
-pub struct Gaps(Vec<(String, String)>);
+pub(crate) struct Gaps(Vec<(String, String)>);
 
 impl Gaps {
-    pub fn add(&mut self, part: impl Display, cause: impl Display) {
+    pub(crate) fn add(&mut self, part: impl Display, cause: impl Display) {
         let escaped = |text: String| escape_controls(&text).into_owned();
         self.0.push((escaped(part.to_string()), escaped(cause.to_string())));
     }
 
-    pub fn add_partition(&mut self, (topic, index): &(impl Display, i32), cause: impl Display) {
+    pub(crate) fn add_partition(
+        &mut self,
+        (topic, index): &(impl Display, i32),
+        cause: impl Display,
+    ) {
         self.add(format_args!("{topic}-{index}"), cause);
     }
 
     /// Adds a topic for which the metadata has an error instead of partitions.
-    pub fn check_topic(&mut self, topic: &TopicInfo) {
+    pub(crate) fn check_topic(&mut self, topic: &TopicInfo) {
         if let Some(error) = topic.failure() {
             self.add(format_args!("topic {}", topic.name), error);
         }
     }
 
     /// Without a controller, dead brokers stay leaders in the metadata.
-    pub fn check_quorum(&mut self, quorum: &Quorum) {
+    pub(crate) fn check_quorum(&mut self, quorum: &Quorum) {
         if quorum.leader_id < 0 {
             let cause = "there is no controller, so the metadata may be outdated; check that most \
                          controllers are running and reachable";
@@ -45,19 +48,19 @@ impl Gaps {
     }
 
     /// The entries of a list of `what`, such as groups.
-    pub fn listed<T>(&mut self, what: &str, listing: Listing<T>) -> Vec<T> {
+    pub(crate) fn listed<T>(&mut self, what: &str, listing: Listing<T>) -> Vec<T> {
         if let Some(error) = listing.gap {
             self.add(format_args!("some {what}"), error);
         }
         listing.entries
     }
 
-    pub fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
     /// Ends a command in which Kafka's tool accepts gaps. `printed` is the outcome of its output.
-    pub fn finish(self, printed: Outcome) -> Outcome {
+    pub(crate) fn finish(self, printed: Outcome) -> Outcome {
         if !self.outweighs(&printed) {
             return printed;
         }
@@ -71,7 +74,7 @@ impl Gaps {
     }
 
     /// As [`Gaps::finish`], but a script fails too, and one line has all causes.
-    pub fn fail(self, printed: Outcome) -> Outcome {
+    pub(crate) fn fail(self, printed: Outcome) -> Outcome {
         if self.is_empty() {
             return printed;
         }

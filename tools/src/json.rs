@@ -15,7 +15,7 @@ use crate::{failure::Outcome, output::Output};
 /// used, because it would also reorder the fields of normalized schemas.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(untagged)]
-pub enum Json {
+pub(crate) enum Json {
     /// Anything without an object in it.
     Plain(Value),
     /// An array.
@@ -31,10 +31,10 @@ fn in_order<S: Serializer>(fields: &[(&str, Json)], out: S) -> Result<S::Ok, S::
 
 impl Json {
     /// `null`.
-    pub const NULL: Self = Self::Plain(Value::Null);
+    pub(crate) const NULL: Self = Self::Plain(Value::Null);
 
     /// Prints it on a line of its own.
-    pub fn print(&self) -> Outcome {
+    pub(crate) fn print(&self) -> Outcome {
         let mut output = Output::new();
         output.line(&self.to_string())?;
         output.flush()

@@ -14,7 +14,7 @@ use crate::{
 
 /// Print a shell completion script
 #[derive(Debug, Args)]
-pub struct Completions {
+pub(crate) struct Completions {
     /// Shell to generate the script for
     #[arg(value_enum)]
     shell: Shell,
@@ -22,7 +22,7 @@ pub struct Completions {
 
 /// Write a man page for each command
 #[derive(Debug, Args)]
-pub struct Man {
+pub(crate) struct Man {
     /// Directory for the pages, such as /usr/local/share/man/man1; created if missing
     #[arg(value_name = "DIR")]
     dir: PathBuf,
@@ -30,7 +30,7 @@ pub struct Man {
 
 impl Completions {
     /// Runs the command.
-    pub fn run(self) -> Outcome {
+    pub(crate) fn run(self) -> Outcome {
         let mut script = Vec::new();
         clap_complete::generate(self.shell, &mut Millrace::definition(), "millrace", &mut script);
         let mut output = Output::new();
@@ -41,7 +41,7 @@ impl Completions {
 
 impl Man {
     /// Runs the command.
-    pub fn run(self) -> Outcome {
+    pub(crate) fn run(self) -> Outcome {
         let failure = |error: io::Error| {
             Failure::line(format!("cannot write man pages to {}: {error}", self.dir.display()))
         };

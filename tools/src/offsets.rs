@@ -20,14 +20,14 @@ use crate::{
 
 /// Look up partition offsets
 #[derive(Debug, Subcommand)]
-pub enum Offsets {
+pub(crate) enum Offsets {
     /// Print each partition's latest offset, earliest offset or offset at a timestamp
     Get(Get),
 }
 
 /// Print each partition's latest offset, earliest offset or offset at a timestamp
 #[derive(Debug, Args)]
-pub struct Get {
+pub(crate) struct Get {
     #[command(flatten)]
     administration: Administration,
     /// Comma-separated topic names or regular expressions [default: all topics]
@@ -117,7 +117,7 @@ fn spec(text: &str) -> Result<OffsetSpec, String> {
 
 impl Offsets {
     /// Runs the command.
-    pub fn run(self) -> Outcome {
+    pub(crate) fn run(self) -> Outcome {
         let Self::Get(action) = self;
         action.run()
     }

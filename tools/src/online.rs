@@ -9,7 +9,7 @@ use millrace_net::client::{
 use crate::{failure::Outcome, gaps::Gaps};
 
 /// The online brokers. Each offline one is a gap, unless it has been decommissioned.
-pub fn brokers(admin: &mut Admin, gaps: &mut Gaps) -> Outcome<Vec<Broker>> {
+pub(crate) fn brokers(admin: &mut Admin, gaps: &mut Gaps) -> Outcome<Vec<Broker>> {
     let (online, offline) = admin.online_and_fenced_brokers()?;
     let retired = if offline.is_empty() { Vec::new() } else { decommissioned(admin) };
     for Broker { node_id, .. } in offline {

@@ -8,55 +8,55 @@ use millrace_engine::text::escape_controls;
 use crate::failure::{Failure, Outcome};
 
 /// Buffered standard output.
-pub struct Output {
+pub(crate) struct Output {
     inner: BufWriter<StdoutLock<'static>>,
     watched: bool,
 }
 
 impl Output {
     /// Locks standard output until dropped.
-    pub fn new() -> Self {
+    pub(crate) fn new() -> Self {
         let stdout = io::stdout().lock();
         let watched = stdout.is_terminal();
         Self { inner: BufWriter::with_capacity(64 << 10, stdout), watched }
     }
 
     /// Whether it is a terminal, where somebody waits for each line.
-    pub fn is_watched(&self) -> bool {
+    pub(crate) fn is_watched(&self) -> bool {
         self.watched
     }
 
     /// Writes one line.
-    pub fn line(&mut self, text: &str) -> Outcome {
+    pub(crate) fn line(&mut self, text: &str) -> Outcome {
         self.bytes(text.as_bytes())?;
         self.bytes(b"\n")
     }
 
     /// Writes one line that holds text from a client or a broker, with control characters escaped.
-    pub fn escaped_line(&mut self, text: &str) -> Outcome {
+    pub(crate) fn escaped_line(&mut self, text: &str) -> Outcome {
         self.line(&escape_controls(text))
     }
 
     /// Writes bytes as they are.
-    pub fn bytes(&mut self, bytes: &[u8]) -> Outcome {
+    pub(crate) fn bytes(&mut self, bytes: &[u8]) -> Outcome {
         self.inner.write_all(bytes).map_err(|error| Failure::output(&error))
     }
 
     /// Hands everything to the reader.
-    pub fn flush(&mut self) -> Outcome {
+    pub(crate) fn flush(&mut self) -> Outcome {
         self.inner.flush().map_err(|error| Failure::output(&error))
     }
 }
 
 /// Prints `lines`, with control characters escaped.
-pub fn print_lines(lines: &[String]) -> Outcome {
+pub(crate) fn print_lines(lines: &[String]) -> Outcome {
     let mut output = Output::new();
     lines.iter().try_for_each(|line| output.escaped_line(line))?;
     output.flush()
 }
 
 /// Asks `question`, and fails unless the answer is yes.
-pub fn confirm(question: &str) -> Outcome {
+pub(crate) fn confirm(question: &str) -> Outcome {
     let mut output = Output::new();
     let asked = output.bytes(format!("{question} [y/N] ").as_bytes()).and_then(|()| output.flush());
     asked.map_err(Failure::before_change)?;

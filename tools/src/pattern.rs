@@ -9,7 +9,7 @@ use crate::failure::{Failure, Outcome};
 
 /// One topic, or some.
 #[derive(Clone, Debug)]
-pub enum Pattern {
+pub(crate) enum Pattern {
     /// The topic of this name.
     Name(String),
     /// All topics whose whole name matches.
@@ -38,7 +38,7 @@ impl FromStr for Pattern {
 
 impl Pattern {
     /// Whether it stands for the topic of this name.
-    pub fn takes(&self, topic: &str) -> bool {
+    pub(crate) fn takes(&self, topic: &str) -> bool {
         match self {
             Self::Name(name) => name == topic,
             Self::Expression(_, expression) => expression.is_match(topic),
@@ -48,7 +48,7 @@ impl Pattern {
 
 /// The names that `patterns` stand for. One that is given as such is among them whether there is
 /// such a topic or not; an expression that matches none is an error, unless `may_be_none`.
-pub fn resolve(
+pub(crate) fn resolve(
     admin: &mut Admin,
     patterns: &[Pattern],
     may_be_none: bool,

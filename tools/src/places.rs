@@ -12,10 +12,10 @@ use crate::{
 };
 
 /// Partitions, each with its offset where one is given.
-pub type Offsets = BTreeMap<(Arc<str>, i32), Option<i64>>;
+pub(crate) type Offsets = BTreeMap<(Arc<str>, i32), Option<i64>>;
 
 /// The partitions that `--topic` names: all of `TOPIC`, or those of `TOPIC:0,1`.
-pub fn partitions(admin: &mut Admin, topics: &[String]) -> Outcome<Partitions> {
+pub(crate) fn partitions(admin: &mut Admin, topics: &[String]) -> Outcome<Partitions> {
     let mut partitions = Partitions::new();
     for topic in topics {
         let (name, chosen) = match topic.split_once(':') {
@@ -50,7 +50,7 @@ fn indexes(topic: &str, list: &str) -> Outcome<Vec<i32>> {
 }
 
 /// The partitions in the JSON file that `flag` was given, written as Kafka's tools take it.
-pub fn read_file(flag: &str, path: &Path) -> Outcome<Offsets> {
+pub(crate) fn read_file(flag: &str, path: &Path) -> Outcome<Offsets> {
     let at = |reason: String| Failure::line(format!("{flag} {}: {reason}", path.display()));
     parse(&settings::read_text(flag, path, FileKind::Json)?).map_err(at)
 }

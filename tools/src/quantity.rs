@@ -1,18 +1,18 @@
 //! Values of flags that are numbers: with the benchmark's units, and with Kafka's -1 for no limit.
 
 use millrace_bench::quantity::{Parsed, count};
-pub use millrace_bench::quantity::{bytes, milliseconds};
+pub(crate) use millrace_bench::quantity::{bytes, milliseconds};
 
 /// A limit, or `None` for no limit.
-pub type Limit = Option<u64>;
+pub(crate) type Limit = Option<u64>;
 
 /// A number of things, or -1.
-pub fn count_limit(text: &str) -> Parsed<Limit> {
+pub(crate) fn count_limit(text: &str) -> Parsed<Limit> {
     limit(text, count)
 }
 
 /// A time in ms, or -1.
-pub fn milliseconds_limit(text: &str) -> Parsed<Limit> {
+pub(crate) fn milliseconds_limit(text: &str) -> Parsed<Limit> {
     limit(text, milliseconds)
 }
 

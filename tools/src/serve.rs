@@ -26,7 +26,7 @@ use crate::{
 
 /// The sources of settings. Later ones win: defaults, file, environment, --set, the other flags.
 #[derive(Clone, Debug, Default, Args)]
-pub struct Settings {
+pub(crate) struct Settings {
     /// Data directory (log.dirs) [default: millrace-data]
     #[arg(long, value_name = "DIR")]
     data_dir: Option<String>,
@@ -62,7 +62,7 @@ pub struct Settings {
 
 /// The same, for a command whose only argument without a flag is the settings file.
 #[derive(Debug, Args)]
-pub struct SettingsOrFile {
+pub(crate) struct SettingsOrFile {
     #[command(flatten)]
     flags: Settings,
     /// The same as --config FILE
@@ -72,7 +72,7 @@ pub struct SettingsOrFile {
 
 /// Start a broker
 #[derive(Debug, Args)]
-pub struct Serve {
+pub(crate) struct Serve {
     #[command(flatten)]
     settings: SettingsOrFile,
     /// Run in the background and append the log to kafkaServer.out in $LOG_DIR or ./logs;
@@ -86,19 +86,19 @@ pub struct Serve {
 
 /// Inspect the broker's configuration
 #[derive(Debug, Subcommand)]
-pub enum Config {
+pub(crate) enum Config {
     /// Print each setting with its effective value and its source
     Explain(SettingsOrFile),
 }
 
 impl SettingsOrFile {
     /// All settings, checked.
-    pub fn load(&self) -> Outcome<BrokerConfig> {
+    pub(crate) fn load(&self) -> Outcome<BrokerConfig> {
         self.load_with(own_environment())
     }
 
     /// The same for a process with these environment variables.
-    pub fn load_with(&self, environment: Vec<(String, String)>) -> Outcome<BrokerConfig> {
+    pub(crate) fn load_with(&self, environment: Vec<(String, String)>) -> Outcome<BrokerConfig> {
         let config = self.path().map(Path::to_path_buf);
         Settings { config, ..self.flags.clone() }.load_with(environment)
     }
@@ -110,17 +110,17 @@ impl SettingsOrFile {
 
 impl Settings {
     /// The sources of a command that takes only `--config`, `--set` and `--kafka-env`.
-    pub fn of(config: Option<PathBuf>, set: Vec<String>, kafka_env: bool) -> Self {
+    pub(crate) fn of(config: Option<PathBuf>, set: Vec<String>, kafka_env: bool) -> Self {
         Self { config, set, kafka_env, ..Self::default() }
     }
 
     /// All settings, checked.
-    pub fn load(&self) -> Outcome<BrokerConfig> {
+    pub(crate) fn load(&self) -> Outcome<BrokerConfig> {
         self.load_with(own_environment())
     }
 
     /// The variable `CLUSTER_ID` of Kafka's container image, if its variables are read.
-    pub fn cluster_id(&self) -> Option<String> {
+    pub(crate) fn cluster_id(&self) -> Option<String> {
         std::env::var("CLUSTER_ID").ok().filter(|id| self.kafka_env && !id.is_empty())
     }
 
@@ -173,17 +173,17 @@ fn listener(address: &str) -> String {
 
 impl Serve {
     /// Where its settings come from.
-    pub fn settings(&self) -> &SettingsOrFile {
+    pub(crate) fn settings(&self) -> &SettingsOrFile {
         &self.settings
     }
 
     /// Whether the broker runs in the background.
-    pub fn is_daemon(&self) -> bool {
+    pub(crate) fn is_daemon(&self) -> bool {
         self.daemon
     }
 
     /// Runs a broker until SIGTERM or SIGINT.
-    pub fn run(self) -> Outcome {
+    pub(crate) fn run(self) -> Outcome {
         if let Some(path) = self.settings.path().filter(|_| self.daemon) {
             daemon::check_settings_file(path)?;
         }
@@ -231,7 +231,7 @@ impl Serve {
 }
 
 /// Warns if directories keep the cluster ID `old` although `wanted` was given.
-pub fn warn_if_other_cluster(old: &str, wanted: &str) {
+pub(crate) fn warn_if_other_cluster(old: &str, wanted: &str) {
     if old != wanted {
         millrace_engine::notice!(
             "millrace: log.dirs belong to cluster {old}, so the cluster ID {wanted} is ignored"
@@ -285,7 +285,7 @@ fn exit_at_deadline(running: &broker::Running, logging: Logging) -> std::io::Res
 
 impl Config {
     /// Prints a table of settings.
-    pub fn run(self) -> Outcome {
+    pub(crate) fn run(self) -> Outcome {
         let Self::Explain(settings) = self;
         let config = settings.load()?;
         warn_about(&config);
@@ -310,7 +310,7 @@ impl Config {
 }
 
 /// Warns about a build of Cargo's `dev` profile.
-pub fn warn_if_unoptimized() {
+pub(crate) fn warn_if_unoptimized() {
     if cfg!(debug_assertions) {
         millrace_engine::notice!(
             "millrace: this build is not optimized, and is several times slower; for real use and \

@@ -17,7 +17,7 @@ use millrace_net::{
 use crate::failure::{Failure, Outcome};
 
 /// Splits `name=value`, given to `flag`; a value may be empty and may hold `=`.
-pub fn parse(flag: &str, setting: &str) -> Outcome<(String, String)> {
+pub(crate) fn parse(flag: &str, setting: &str) -> Outcome<(String, String)> {
     match split_setting(setting) {
         Some((name, value)) if !name.is_empty() => Ok((name.to_owned(), value.to_owned())),
         _ => Err(Failure::line(format!("{flag} {}: expected name=value", hide_if_secret(setting)))),
@@ -25,7 +25,7 @@ pub fn parse(flag: &str, setting: &str) -> Outcome<(String, String)> {
 }
 
 /// The text of the file at `path`, which `flag` was given.
-pub fn read_text(flag: &str, path: &Path, kind: FileKind) -> Outcome<String> {
+pub(crate) fn read_text(flag: &str, path: &Path, kind: FileKind) -> Outcome<String> {
     text::read(path, kind).map_err(|error| match error.io_kind() {
         Some(_) => Failure::line(format!("cannot read the {flag} file {error}")),
         None => Failure::line(error.to_string()),
@@ -34,7 +34,7 @@ pub fn read_text(flag: &str, path: &Path, kind: FileKind) -> Outcome<String> {
 
 /// Name and text of the file of settings at `path`, which `flag` was given. Kafka takes an empty
 /// one, so that is only a warning.
-pub fn read(flag: &str, path: &Path) -> Outcome<(String, String)> {
+pub(crate) fn read(flag: &str, path: &Path) -> Outcome<(String, String)> {
     let name = escape_controls(&path.to_string_lossy()).into_owned();
     let text = read_text(flag, path, FileKind::Properties)?;
     // `/dev/null` is how scripts say "no settings".
@@ -45,7 +45,7 @@ pub fn read(flag: &str, path: &Path) -> Outcome<(String, String)> {
 }
 
 /// Name and settings of the file at `path`, which `flag` was given.
-pub fn properties(flag: &str, path: &Path) -> Outcome<(String, Vec<Property>)> {
+pub(crate) fn properties(flag: &str, path: &Path) -> Outcome<(String, Vec<Property>)> {
     let (file, text) = read(flag, path)?;
     let properties = parse_properties(&text)
         .map_err(|(line, reason)| Failure::line(format!("{file}:{line}: {reason}")))?;
@@ -53,7 +53,7 @@ pub fn properties(flag: &str, path: &Path) -> Outcome<(String, Vec<Property>)> {
 }
 
 /// The settings of the file that `flag` was given, if it was, each as `name=value`.
-pub fn listed(flag: &str, path: Option<&Path>) -> Outcome<Vec<String>> {
+pub(crate) fn listed(flag: &str, path: Option<&Path>) -> Outcome<Vec<String>> {
     let Some(path) = path else { return Ok(Vec::new()) };
     let (_, properties) = properties(flag, path)?;
     Ok(properties.iter().map(|it| format!("{}={}", it.name, it.value)).collect())
@@ -63,7 +63,7 @@ pub fn listed(flag: &str, path: Option<&Path>) -> Outcome<Vec<String>> {
 /// whether the client has one of that name. The others are named in one line and passed over, as in
 /// Kafka: such a file is shared by clients of all kinds. Returns the file's security settings,
 /// which `set` does not get.
-pub fn apply_file(
+pub(crate) fn apply_file(
     path: Option<&Path>,
     mut set: impl FnMut(&str, &str) -> Result<bool, ClientError>,
 ) -> Outcome<SecuritySettings> {
@@ -103,7 +103,7 @@ fn add_jaas_file(security: &mut SecuritySettings) {
 
 /// Gives the `name=value` arguments of `flag` to `set`, or adds them to `security`. A security
 /// setting without a protocol is an error in an argument, and a warning in a file.
-pub fn apply_arguments(
+pub(crate) fn apply_arguments(
     flag: &str,
     arguments: &[String],
     security: &mut SecuritySettings,
@@ -126,7 +126,7 @@ pub fn apply_arguments(
 }
 
 /// Warns if a file has security settings but no protocol.
-pub fn warn_if_unused(security: &SecuritySettings) {
+pub(crate) fn warn_if_unused(security: &SecuritySettings) {
     if let Err(error) = security.check_protocol() {
         millrace_engine::notice!("millrace: {}", escape_controls(&error.to_string()));
     }

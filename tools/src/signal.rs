@@ -27,7 +27,7 @@ const START_GRACE: Duration = Duration::from_secs(1);
 type Stop = Box<dyn Fn() + Send>;
 
 /// Both signals, taken over from the system until [`Watch::end`].
-pub struct Watch {
+pub(crate) struct Watch {
     handle: Handle,
     running: mpsc::SyncSender<Stop>,
     waiter: thread::JoinHandle<()>,
@@ -35,7 +35,7 @@ pub struct Watch {
 
 impl Watch {
     /// Takes the signals over. Until [`Watch::running`] is called, one ends the process.
-    pub fn begin() -> io::Result<Self> {
+    pub(crate) fn begin() -> io::Result<Self> {
         let mut signals = Signals::new([SIGTERM, SIGINT])?;
         let handle = signals.handle();
         let (running, started) = mpsc::sync_channel::<Stop>(1);
@@ -52,13 +52,13 @@ impl Watch {
     }
 
     /// From now on the first signal calls `stop`, and others do nothing.
-    pub fn running(&self, stop: impl Fn() + Send + 'static) {
+    pub(crate) fn running(&self, stop: impl Fn() + Send + 'static) {
         // The waiter takes the only one, or has ended the process.
         let _ = self.running.send(Box::new(stop));
     }
 
     /// Waits for no signal any more.
-    pub fn end(self) {
+    pub(crate) fn end(self) {
         self.handle.close();
         // The thread ends with its signals; it cannot panic.
         let _ = self.waiter.join();
@@ -67,7 +67,7 @@ impl Watch {
 
 /// A flag that the first signal sets, for a command that has something to finish; a second one ends
 /// the process.
-pub fn flag() -> io::Result<Arc<AtomicBool>> {
+pub(crate) fn flag() -> io::Result<Arc<AtomicBool>> {
     let stop = Arc::new(AtomicBool::new(false));
     for signal in [SIGTERM, SIGINT] {
         // In this order: the first one finds the flag unset.
@@ -78,7 +78,7 @@ pub fn flag() -> io::Result<Arc<AtomicBool>> {
 }
 
 /// As [`flag()`], and a closed terminal sets it too, unless `nohup` ignores that.
-pub fn flag_with_hangup() -> io::Result<Arc<AtomicBool>> {
+pub(crate) fn flag_with_hangup() -> io::Result<Arc<AtomicBool>> {
     let stop = flag()?;
     if let Some(signal) = hangup() {
         flag::register(signal, stop.clone())?;
@@ -87,13 +87,13 @@ pub fn flag_with_hangup() -> io::Result<Arc<AtomicBool>> {
 }
 
 /// Makes the signals of [`flag_with_hangup`] end the process while `is_fatal` is set.
-pub fn end_while(is_fatal: &Arc<AtomicBool>) -> io::Result<()> {
+pub(crate) fn end_while(is_fatal: &Arc<AtomicBool>) -> io::Result<()> {
     let mut signals = [SIGTERM, SIGINT].into_iter().chain(hangup());
     signals.try_for_each(|it| flag::register_conditional_default(it, is_fatal.clone()).map(drop))
 }
 
 /// Flushes the log and ends the process, whatever its other threads are doing.
-pub fn exit_now(code: i32) -> ! {
+pub(crate) fn exit_now(code: i32) -> ! {
     millrace_engine::notice::flush();
     low_level::exit(code)
 }

@@ -17,7 +17,7 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Whether a command waits.
 #[derive(Clone, Copy, Debug, Default, Args)]
-pub struct Startup {
+pub(crate) struct Startup {
     /// Wait for a broker, and in `consume` for the topic. Kafka's scripts get this flag.
     #[arg(long, hide = true)]
     wait_for_startup: bool,
@@ -25,18 +25,18 @@ pub struct Startup {
 
 impl Startup {
     /// Whether the flag is given.
-    pub fn waits(self) -> bool {
+    pub(crate) fn waits(self) -> bool {
         self.wait_for_startup
     }
 
     /// Runs `connect` once, or with the flag for up to `limit_ms`.
-    pub fn connect<T>(self, limit_ms: u64, connect: impl FnMut() -> Result<T>) -> Result<T> {
+    pub(crate) fn connect<T>(self, limit_ms: u64, connect: impl FnMut() -> Result<T>) -> Result<T> {
         let (began, limit) = (Instant::now(), Duration::from_millis(limit_ms));
         wait_for("a broker", &|| !self.waits() || began.elapsed() >= limit, connect)
     }
 
     /// With the flag, waits until a bootstrap server responds, which may be a controller.
-    pub fn wait_for_server(
+    pub(crate) fn wait_for_server(
         self,
         limit_ms: u64,
         config: &ClientConfig,
@@ -60,7 +60,7 @@ impl Startup {
 }
 
 /// Repeats `attempt` after retriable errors until `is_over`, and says once that it waits.
-pub fn wait_for<T>(
+pub(crate) fn wait_for<T>(
     subject: &str,
     is_over: &dyn Fn() -> bool,
     mut attempt: impl FnMut() -> Result<T>,

@@ -18,7 +18,7 @@ use crate::{
 
 /// The actions on data directories.
 #[derive(Debug, Subcommand)]
-pub enum Storage {
+pub(crate) enum Storage {
     /// Print a new random cluster ID
     RandomUuid,
     /// Format the log directories with a cluster ID
@@ -29,7 +29,7 @@ pub enum Storage {
 
 /// Format the log directories with a cluster ID
 #[derive(Debug, Args)]
-pub struct Format {
+pub(crate) struct Format {
     #[command(flatten)]
     settings: Settings,
     /// Cluster ID, which is any text [default: $CLUSTER_ID with --kafka-env, or a random ID]
@@ -55,7 +55,7 @@ pub struct Format {
 
 impl Storage {
     /// Runs the command.
-    pub fn run(self) -> Outcome {
+    pub(crate) fn run(self) -> Outcome {
         let line = match self {
             Self::RandomUuid => meta::new_cluster_id()?,
             Self::Format(action) => action.run()?,

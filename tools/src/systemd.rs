@@ -6,7 +6,7 @@ use millrace_engine::text::escape_controls;
 use sd_notify::NotifyState;
 
 /// Says what the startup may wait for, which `systemctl status` shows.
-pub fn starting(is_in_cluster: bool) {
+pub(crate) fn starting(is_in_cluster: bool) {
     send(&[NotifyState::Status(match is_in_cluster {
         true => "starting: waiting for the quorum, and opening the logs",
         false => "starting: opening the logs",
@@ -14,13 +14,13 @@ pub fn starting(is_in_cluster: bool) {
 }
 
 /// Says that the broker serves clients. `summary` is the text of the `ready on` line.
-pub fn ready(summary: &str) {
+pub(crate) fn ready(summary: &str) {
     // A line break in a directory's name would start another assignment.
     send(&[NotifyState::Ready, NotifyState::Status(&escape_controls(summary))]);
 }
 
 /// Says that the shutdown has begun.
-pub fn stopping() {
+pub(crate) fn stopping() {
     send(&[NotifyState::Stopping, NotifyState::Status("stopping")]);
 }
 

@@ -6,18 +6,18 @@ use millrace_engine::text::escape_controls;
 use crate::{failure::Outcome, output::Output};
 
 /// What stands in a cell that has no value.
-pub const NOTHING: &str = "-";
+pub(crate) const NOTHING: &str = "-";
 
 /// A table that is being filled.
 #[derive(Debug)]
-pub struct Table {
+pub(crate) struct Table {
     widths: Vec<usize>,
     rows: Vec<Vec<String>>,
 }
 
 impl Table {
     /// One with these columns, each with its least width.
-    pub fn new(columns: &[(&str, usize)]) -> Self {
+    pub(crate) fn new(columns: &[(&str, usize)]) -> Self {
         let mut table =
             Self { widths: columns.iter().map(|(_, width)| *width).collect(), rows: Vec::new() };
         table.row(columns.iter().map(|(name, _)| (*name).to_owned()).collect());
@@ -25,7 +25,7 @@ impl Table {
     }
 
     /// Adds a row, with a cell for each column. Control characters are escaped.
-    pub fn row(&mut self, cells: Vec<String>) {
+    pub(crate) fn row(&mut self, cells: Vec<String>) {
         let cells: Vec<String> = cells
             .into_iter()
             .map(|cell| {
@@ -43,18 +43,18 @@ impl Table {
     }
 
     /// Whether it has no row.
-    pub fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.rows.len() == 1
     }
 
     /// Prints it.
-    pub fn print(&self, output: &mut Output) -> Outcome {
+    pub(crate) fn print(&self, output: &mut Output) -> Outcome {
         output.line("")?;
         self.print_lines(output)
     }
 
     /// Prints it without the empty line in front.
-    pub fn print_lines(&self, output: &mut Output) -> Outcome {
+    pub(crate) fn print_lines(&self, output: &mut Output) -> Outcome {
         self.lines().iter().try_for_each(|line| output.line(line))
     }
 
@@ -70,7 +70,7 @@ impl Table {
 }
 
 /// A value as a cell; a dash where there is none.
-pub fn cell<T: ToString>(value: Option<T>) -> String {
+pub(crate) fn cell<T: ToString>(value: Option<T>) -> String {
     value.map_or_else(|| NOTHING.to_owned(), |value| value.to_string())
 }
 

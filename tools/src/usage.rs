@@ -5,7 +5,7 @@ use std::process::ExitCode;
 use clap::error::ErrorKind;
 
 /// Prints help and version as asked (exit code 0), anything else as one line (exit code 1).
-pub fn explain(error: &clap::Error) -> ExitCode {
+pub(crate) fn explain(error: &clap::Error) -> ExitCode {
     let asked = matches!(error.kind(), ErrorKind::DisplayHelp | ErrorKind::DisplayVersion);
     let guide = error.kind() == ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand;
     if asked || guide {

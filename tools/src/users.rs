@@ -22,11 +22,11 @@ use crate::{
 };
 
 /// Kafka's default for the iterations of a credential.
-pub const DEFAULT_ITERATIONS: u32 = 4096;
+pub(crate) const DEFAULT_ITERATIONS: u32 = 4096;
 
 /// The actions on users.
 #[derive(Debug, Subcommand)]
-pub enum Users {
+pub(crate) enum Users {
     /// List users and their mechanisms
     #[command(visible_alias = "describe")]
     List(List),
@@ -40,7 +40,7 @@ pub enum Users {
 
 /// Which users to list.
 #[derive(Debug, Args)]
-pub struct List {
+pub(crate) struct List {
     #[command(flatten)]
     administration: Administration,
     /// List only this user
@@ -53,7 +53,7 @@ pub struct List {
 
 /// Which credentials to change.
 #[derive(Debug, Args)]
-pub struct Credentials {
+pub(crate) struct Credentials {
     #[command(flatten)]
     administration: Administration,
     /// The user's name, without `User:`
@@ -66,7 +66,7 @@ pub struct Credentials {
 
 /// Which credentials to delete.
 #[derive(Debug, Args)]
-pub struct Delete {
+pub(crate) struct Delete {
     #[command(flatten)]
     credentials: Credentials,
     /// Also delete the credential that this command logs in with
@@ -76,7 +76,7 @@ pub struct Delete {
 
 /// A new password.
 #[derive(Debug, Args)]
-pub struct Set {
+pub(crate) struct Set {
     #[command(flatten)]
     credentials: Credentials,
     /// File whose only line is the password
@@ -91,14 +91,14 @@ pub struct Set {
 }
 
 /// Reads the name of a mechanism.
-pub fn mechanism(name: &str) -> Result<ScramMechanism, &'static str> {
+pub(crate) fn mechanism(name: &str) -> Result<ScramMechanism, &'static str> {
     let found = ScramMechanism::ALL.into_iter().find(|it| it.name().eq_ignore_ascii_case(name));
     found.ok_or("expected SCRAM-SHA-256 or SCRAM-SHA-512")
 }
 
 impl Users {
     /// Runs the command.
-    pub fn run(self) -> Outcome {
+    pub(crate) fn run(self) -> Outcome {
         match self {
             Self::List(action) => action.run(),
             Self::Set(action) => action.run(),

@@ -57,7 +57,6 @@ const ARM_PARTS: [(&str, &str); 7] = [
 const VULNERABILITIES: &str = "/sys/devices/system/cpu/vulnerabilities";
 
 /// Looks around.
-#[must_use]
 pub(crate) fn facts() -> BTreeMap<String, String> {
     let cpu = fs::read_to_string("/proc/cpuinfo").unwrap_or_default();
     let memory = fs::read_to_string("/proc/meminfo").unwrap_or_default();
@@ -117,7 +116,6 @@ pub(crate) fn memory_bytes() -> Option<u64> {
 }
 
 /// Device, type and options of the file system on which the process `pid` finds `path`.
-#[must_use]
 pub(crate) fn file_system(pid: u32, path: &str) -> Option<String> {
     let path = fs::read_link(format!("/proc/{pid}/cwd")).unwrap_or_default().join(path);
     let path = path.canonicalize().unwrap_or(path);

@@ -16,8 +16,7 @@ use super::process::SYSTEM;
 
 /// The process that listens where the first of `servers` (`host:port`, separated by commas) is, if
 /// that is on this host and ours to look at.
-#[must_use]
-pub fn process_behind(servers: &str) -> Option<u32> {
+pub(crate) fn process_behind(servers: &str) -> Option<u32> {
     let addresses = local_addresses(servers);
     let port = addresses.first()?.port();
     let tables = ["/proc/net/tcp", "/proc/net/tcp6"];

@@ -21,7 +21,7 @@ pub(crate) struct LogDisks {
 impl LogDisks {
     /// Finds no device unless each of the `directories` has one. Those on tmpfs, btrfs, an overlay
     /// or a network file system have none.
-    pub fn of(directories: &[PathBuf]) -> Self {
+    pub(crate) fn of(directories: &[PathBuf]) -> Self {
         let name = |directory: &PathBuf| {
             let folder = disk_folder(fs::metadata(directory).ok()?.dev())?;
             Some(folder.file_name()?.to_str()?.to_owned())
@@ -32,7 +32,7 @@ impl LogDisks {
     }
 
     /// The counters now, if all of them can be read.
-    pub fn sample(&self) -> Option<DiskSample> {
+    pub(crate) fn sample(&self) -> Option<DiskSample> {
         if self.names.is_empty() {
             return None;
         }
@@ -54,9 +54,9 @@ impl LogDisks {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct DiskSpent {
     /// Written to all of them.
-    pub written_bytes: u64,
+    pub(crate) written_bytes: u64,
     /// How long the busiest one had requests in flight.
-    pub busy: Duration,
+    pub(crate) busy: Duration,
 }
 
 /// The counters of each device at one moment. A device that brokers share counts once.
@@ -71,12 +71,12 @@ impl FromIterator<(String, DiskSpent)> for DiskSample {
 
 impl DiskSample {
     /// The devices of all `hosts`, if there is a host and each has a sample.
-    pub fn of_all(hosts: impl Iterator<Item = Option<Self>>) -> Option<Self> {
+    pub(crate) fn of_all(hosts: impl Iterator<Item = Option<Self>>) -> Option<Self> {
         hosts.reduce(|all, host| Some(all?.0.into_iter().chain(host?.0).collect()))?
     }
 
     /// Returns `None` if a counter has wrapped around, or has been reset.
-    pub fn since(&self, before: &Self) -> Option<DiskSpent> {
+    pub(crate) fn since(&self, before: &Self) -> Option<DiskSpent> {
         let mut all = DiskSpent::default();
         for (name, now) in &self.0 {
             let then = before.0.get(name)?;

@@ -14,24 +14,24 @@ pub(super) const SECTOR_BYTES: u64 = 512;
 
 /// Counters of the whole host; each `None` where the kernel does not tell.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Machine {
+pub(crate) struct Machine {
     /// Written to all disks.
-    pub disk_written_bytes: Option<u64>,
+    pub(crate) disk_written_bytes: Option<u64>,
     /// Flushes that the disks completed.
-    pub disk_flushes: Option<u64>,
+    pub(crate) disk_flushes: Option<u64>,
     /// CPU time that a virtual machine was not given when it wanted it, over all cores.
-    pub steal: Option<Duration>,
+    pub(crate) steal: Option<Duration>,
     /// Sent by all interfaces, loopback included.
-    pub network_sent_bytes: Option<u64>,
+    pub(crate) network_sent_bytes: Option<u64>,
     /// Received by them.
-    pub network_received_bytes: Option<u64>,
+    pub(crate) network_received_bytes: Option<u64>,
     /// How long each core had nothing to do, or waited for a disk.
-    pub idle: Vec<Duration>,
+    pub(crate) idle: Vec<Duration>,
 }
 
 impl Machine {
     /// Up to now.
-    pub fn read() -> Self {
+    pub(crate) fn read() -> Self {
         let disks = disk_stats(is_disk);
         let cpus = KernelStats::from_file("/proc/stat", &SYSTEM).ok();
         let network = InterfaceDeviceStatus::from_file("/proc/net/dev");
@@ -52,18 +52,18 @@ impl Machine {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct DiskActivity {
     /// Read, written and discarded so far.
-    pub moved_bytes: u64,
+    pub(crate) moved_bytes: u64,
     /// How long they have had requests, added up.
-    pub busy: Duration,
+    pub(crate) busy: Duration,
     /// Requests that have not completed.
-    pub in_flight: u64,
+    pub(crate) in_flight: u64,
     /// Memory that waits for write-back or is under it.
-    pub dirty_bytes: u64,
+    pub(crate) dirty_bytes: u64,
 }
 
 impl DiskActivity {
     /// Now.
-    pub fn read() -> Self {
+    pub(crate) fn read() -> Self {
         let dirty_bytes = Meminfo::from_file("/proc/meminfo").map(|it| it.dirty + it.writeback);
         Self::of(&disk_stats(is_disk), dirty_bytes.unwrap_or(0))
     }

@@ -22,40 +22,40 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Sample {
     /// Since the start of the load.
-    pub at: Duration,
+    pub(crate) at: Duration,
     /// The broker's processes.
-    pub broker: Option<Usage>,
+    pub(crate) broker: Option<Usage>,
     /// Context switches of its threads.
-    pub broker_switches: Option<u64>,
+    pub(crate) broker_switches: Option<u64>,
     /// The load generator.
-    pub client: Option<Usage>,
+    pub(crate) client: Option<Usage>,
     /// The whole host.
-    pub machine: Machine,
+    pub(crate) machine: Machine,
 }
 
 /// What was used between two samples.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct Spent {
     /// How far apart they are.
-    pub time: Duration,
+    pub(crate) time: Duration,
     /// CPU time of the broker.
-    pub broker_cpu: Option<Duration>,
+    pub(crate) broker_cpu: Option<Duration>,
     /// Context switches of its threads.
-    pub broker_switches: Option<u64>,
+    pub(crate) broker_switches: Option<u64>,
     /// CPU time of the load generator.
-    pub client_cpu: Option<Duration>,
+    pub(crate) client_cpu: Option<Duration>,
     /// Written to all disks of the host.
-    pub disk_written_bytes: Option<u64>,
+    pub(crate) disk_written_bytes: Option<u64>,
     /// Flushes that its disks completed.
-    pub disk_flushes: Option<u64>,
+    pub(crate) disk_flushes: Option<u64>,
     /// CPU time that a virtual machine was not given.
-    pub steal: Option<Duration>,
+    pub(crate) steal: Option<Duration>,
     /// Sent by all interfaces of the host.
-    pub network_sent_bytes: Option<u64>,
+    pub(crate) network_sent_bytes: Option<u64>,
     /// Received by them.
-    pub network_received_bytes: Option<u64>,
+    pub(crate) network_received_bytes: Option<u64>,
     /// Share of the time in which each core was not idle, from 0 to 1.
-    pub core_loads: Vec<f64>,
+    pub(crate) core_loads: Vec<f64>,
 }
 
 impl Spent {
@@ -91,8 +91,7 @@ impl Sample {
 
     /// Now, at `at` since the start, of the processes `brokers` and a load generator that has used
     /// `client`.
-    #[must_use]
-    pub fn take(at: Duration, brokers: &[u32], client: Usage) -> Self {
+    pub(crate) fn take(at: Duration, brokers: &[u32], client: Usage) -> Self {
         let brokers = || brokers.iter().copied();
         Self {
             at,
@@ -104,8 +103,7 @@ impl Sample {
     }
 
     /// What was used since `before`.
-    #[must_use]
-    pub fn since(&self, before: &Self) -> Spent {
+    pub(crate) fn since(&self, before: &Self) -> Spent {
         let count = |now: Option<u64>, then: Option<u64>| Some(now?.saturating_sub(then?));
         let time = |now: Option<Duration>, then: Option<Duration>| Some(now?.saturating_sub(then?));
         let cpu = |usage: Option<Usage>| usage.map(|usage| usage.cpu);

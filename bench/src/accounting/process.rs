@@ -22,9 +22,9 @@ pub(super) const SYSTEM: ExplicitSystemInfo = ExplicitSystemInfo {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Usage {
     /// CPU time of all its threads, in user space and in the kernel.
-    pub cpu: Duration,
+    pub(crate) cpu: Duration,
     /// Resident memory in bytes.
-    pub rss_bytes: u64,
+    pub(crate) rss_bytes: u64,
 }
 
 impl Usage {

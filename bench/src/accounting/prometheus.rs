@@ -8,7 +8,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use millrace_net::client::{
+use millrace_client::{
     error::{ClientError, Result},
     get_page,
 };
@@ -21,15 +21,15 @@ const PAGE_BYTES: usize = 64 << 20;
 const TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Values by the name that they were asked for by.
-pub type Metrics = BTreeMap<String, f64>;
+pub(crate) type Metrics = BTreeMap<String, f64>;
 
 /// A page, and what is wanted of it.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct Endpoint {
+pub(crate) struct Endpoint {
     /// `http://HOST:PORT/PATH`.
-    pub url: String,
+    pub(crate) url: String,
     /// Series with their labels as the page has them, or metrics, whose series are added up.
-    pub names: Vec<String>,
+    pub(crate) names: Vec<String>,
 }
 
 /// A thread of its own, so that a slow page delays no other sample; it ends with this value.
@@ -58,13 +58,12 @@ impl Endpoint {
     ///
     /// # Errors
     /// When it cannot be had.
-    pub fn scrape(&self) -> io::Result<Metrics> {
+    pub(crate) fn scrape(&self) -> io::Result<Metrics> {
         let page = get_page(&self.url, TIMEOUT, PAGE_BYTES)?;
         Ok(values(&String::from_utf8_lossy(&page), &self.names))
     }
 
     /// Scrapes at the end of each second from `start` on.
-    #[must_use]
     pub(crate) fn watch(self, start: Instant) -> Scraper {
         let (stop, stopped) = mpsc::sync_channel(0);
         let thread = thread::spawn(move || {
@@ -82,8 +81,7 @@ impl Endpoint {
 
 impl Scraper {
     /// The values of each second; none of one whose scrape failed or was crowded out.
-    #[must_use]
-    pub fn finish(self) -> Vec<Metrics> {
+    pub(crate) fn finish(self) -> Vec<Metrics> {
         drop(self.stop);
         self.thread.join().unwrap_or_default()
     }

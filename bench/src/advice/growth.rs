@@ -15,12 +15,12 @@ const THIRD_MIN: usize = 10;
 
 /// How the latency of one load changed.
 #[derive(Debug, Default)]
-pub struct Trend {
+pub(crate) struct Trend {
     /// Each second in which records were due, with their median latency in seconds.
-    pub medians: Vec<(u32, f64)>,
-    pub linger: Duration,
+    pub(crate) medians: Vec<(u32, f64)>,
+    pub(crate) linger: Duration,
     /// The longest stall of the host.
-    pub stall: Duration,
+    pub(crate) stall: Duration,
 }
 
 impl Trend {
@@ -45,7 +45,7 @@ impl Trend {
 
 /// Why the rate was not sustained, if the backlog grew in most `repetitions`. A stall of the broker
 /// hits only one of them.
-pub fn reason(repetitions: &[Trend]) -> Option<String> {
+pub(crate) fn reason(repetitions: &[Trend]) -> Option<String> {
     let rises: Vec<f64> =
         repetitions.iter().filter_map(|it| it.rise().or_else(|| it.creep())).collect();
     let least = rises.iter().copied().reduce(f64::min)?;

@@ -14,33 +14,33 @@ const SAME: f64 = 1.05;
 /// Other settings replace the present ones only if they cost at most this share of them.
 const WORTHWHILE: f64 = 0.9;
 
-pub fn settings_of(point: &TargetResult) -> &[String] {
+pub(crate) fn settings_of(point: &TargetResult) -> &[String] {
     point.point.as_ref().map_or(&[], |it| &it.settings)
 }
 
-pub fn target_of(point: &TargetResult) -> &str {
+pub(crate) fn target_of(point: &TargetResult) -> &str {
     point.point.as_ref().map_or(&point.name, |it| &it.target)
 }
 
 /// The `acks` that its producers had: `all`, `1` or `0`.
-pub fn acks_of(point: &TargetResult) -> &str {
+pub(crate) fn acks_of(point: &TargetResult) -> &str {
     point.client.get("acks").map(String::as_str).filter(|it| *it != "-1").unwrap_or("all")
 }
 
 /// Whether it is judged by its end-to-end latency. With `acks=0` nothing is acknowledged, and the
 /// producer's own latency ends at its socket.
-pub fn is_end_to_end(point: &TargetResult) -> bool {
+pub(crate) fn is_end_to_end(point: &TargetResult) -> bool {
     acks_of(point) == "0" && point.end_to_end_latency_us.is_some()
 }
 
 /// The latency by which it is judged.
-pub fn latency(point: &TargetResult) -> &Latency {
+pub(crate) fn latency(point: &TargetResult) -> &Latency {
     let end_to_end = point.end_to_end_latency_us.as_ref().filter(|_| is_end_to_end(point));
     end_to_end.unwrap_or(&point.ack_latency_us)
 }
 
 /// The percentile by which it is judged, over its repetitions. In a sweep that is p99.
-pub fn latency_us(point: &TargetResult) -> Spread {
+pub(crate) fn latency_us(point: &TargetResult) -> Spread {
     let p99 = |it: &Repetition| {
         if is_end_to_end(point) { it.end_to_end_p99_us } else { it.ack_p99_us }
     };
@@ -54,7 +54,7 @@ pub fn latency_us(point: &TargetResult) -> Spread {
 }
 
 /// The CPU time of the broker and the clients for each record. A remote broker's is not seen.
-pub fn cpu_us(point: &TargetResult) -> Spread {
+pub(crate) fn cpu_us(point: &TargetResult) -> Spread {
     let sum = |it: &Repetition| {
         let client = it.client_cpu_us_per_record.or(point.client_cpu_us_per_record)?;
         Some(client + it.broker_cpu_us_per_record.unwrap_or(0.0))
@@ -63,7 +63,7 @@ pub fn cpu_us(point: &TargetResult) -> Spread {
 }
 
 /// Its throughput over its repetitions, or over the whole measured seconds of a single one.
-pub fn records_per_s(point: &TargetResult) -> Spread {
+pub(crate) fn records_per_s(point: &TargetResult) -> Spread {
     if point.repetitions.len() > 1 {
         return Spread::of(point.repetitions.iter().map(|it| it.throughput_records_per_s));
     }
@@ -76,12 +76,12 @@ pub fn records_per_s(point: &TargetResult) -> Spread {
 }
 
 /// Whether two figures cannot be told apart: their ranges overlap, or their medians are close.
-pub fn is_tie(one: Spread, other: Spread) -> bool {
+pub(crate) fn is_tie(one: Spread, other: Spread) -> bool {
     let overlap = one.lowest <= other.highest && other.lowest <= one.highest;
     overlap || one.median <= other.median * SAME && other.median <= one.median * SAME
 }
 
-pub fn fit(point: &TargetResult, question: Question) -> Fit {
+pub(crate) fn fit(point: &TargetResult, question: Question) -> Fit {
     match latency_us(point).highest / (question.max_latency_ms * 1e3) {
         share if point.valid && share <= ROOMY => Fit::Meets,
         share if point.valid && share <= 1.0 => Fit::Barely,
@@ -101,7 +101,11 @@ fn cost(point: &TargetResult, question: Question) -> Spread {
 }
 
 /// Whether `other` is so much better than `present` that a change pays.
-pub fn is_worth_a_change(other: &TargetResult, present: &TargetResult, question: Question) -> bool {
+pub(crate) fn is_worth_a_change(
+    other: &TargetResult,
+    present: &TargetResult,
+    question: Question,
+) -> bool {
     let [new, old] = [other, present].map(|it| (fit(it, question), !it.valid));
     let [after, before] = [other, present].map(|it| cost(it, question));
     new < old || new == old && !is_tie(after, before) && after.median <= before.median * WORTHWHILE
@@ -109,12 +113,12 @@ pub fn is_worth_a_change(other: &TargetResult, present: &TargetResult, question:
 
 /// Whether it fell behind the rate and missed the limit every time. A long run of such settings
 /// would only pile up records.
-pub fn is_hopeless(point: &TargetResult, question: Question) -> bool {
+pub(crate) fn is_hopeless(point: &TargetResult, question: Question) -> bool {
     !point.valid && latency_us(point).lowest > question.max_latency_ms * 1e3
 }
 
 /// The points from best to worst. An unknown figure is the worst.
-pub fn ranked(mut points: Vec<&TargetResult>, question: Question) -> Vec<&TargetResult> {
+pub(crate) fn ranked(mut points: Vec<&TargetResult>, question: Question) -> Vec<&TargetResult> {
     let class = |it: &TargetResult| (fit(it, question), !it.valid);
     let cost = |it: &TargetResult| cost(it, question).median.abs();
     points.sort_by(|one, other| {
@@ -124,7 +128,7 @@ pub fn ranked(mut points: Vec<&TargetResult>, question: Question) -> Vec<&Target
 }
 
 /// The best point and those that tie with it. The lowest latency decides a tie.
-pub fn winner(
+pub(crate) fn winner(
     points: Vec<&TargetResult>,
     question: Question,
 ) -> Option<(&TargetResult, Vec<&TargetResult>)> {

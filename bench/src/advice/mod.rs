@@ -5,14 +5,14 @@
 //! settings. The best of many short loads is partly the luckiest, so only a continuous run of the
 //! winner confirms it.
 
-pub mod growth;
-pub mod judge;
+pub(crate) mod growth;
+pub(crate) mod judge;
 mod properties;
 mod stalls;
 
 use judge::{acks_of, latency_us, ranked, settings_of, target_of};
-use millrace_net::client::error::Result;
-pub use properties::{client_name, write_properties};
+use millrace_client::error::Result;
+pub(crate) use properties::{client_name, write_properties};
 
 use crate::{
     result::{Advice, Fit, Phase, Question, Recommendation, TargetResult},
@@ -33,29 +33,30 @@ const FINALISTS: usize = 2;
 
 /// Settings to measure on the target with this index.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Trial {
-    pub target: usize,
-    pub settings: Vec<String>,
+pub(crate) struct Trial {
+    pub(crate) target: usize,
+    pub(crate) settings: Vec<String>,
 }
 
 /// Measures trials, and adds a point for each that it completes.
-pub type Measure<'m> = &'m mut dyn FnMut(Phase, &[Trial], &mut Vec<TargetResult>) -> Result<()>;
+pub(crate) type Measure<'m> =
+    &'m mut dyn FnMut(Phase, &[Trial], &mut Vec<TargetResult>) -> Result<()>;
 
 /// What is explored.
-pub struct Search {
-    pub axes: Vec<Axis>,
-    pub question: Question,
+pub(crate) struct Search {
+    pub(crate) axes: Vec<Axis>,
+    pub(crate) question: Question,
     /// The user's present settings, in the order of the axes.
-    pub present: Vec<String>,
+    pub(crate) present: Vec<String>,
     /// Whether the present settings may win a tie. They may not if they lack memory.
-    pub may_keep: bool,
+    pub(crate) may_keep: bool,
     /// The values of `batch.size` that replace one which does not fill, the preferred first.
-    pub batch_sizes: Vec<usize>,
+    pub(crate) batch_sizes: Vec<usize>,
 }
 
 impl Search {
     /// About how many points each phase has on one target.
-    pub fn expected_points(&self) -> [(Phase, usize); 6] {
+    pub(crate) fn expected_points(&self) -> [(Phase, usize); 6] {
         let Self { axes, question, .. } = self;
         let (grid, levels) = (grid(axes).len(), axes[ACKS].1.len());
         let changes = 1 + axes.iter().map(|it| it.1.len() - 1).sum::<usize>();
@@ -72,7 +73,7 @@ impl Search {
     }
 
     /// The present settings with another `acks`.
-    pub fn present_with(&self, acks: &str) -> Vec<String> {
+    pub(crate) fn present_with(&self, acks: &str) -> Vec<String> {
         [&[format!("acks={acks}")], &self.present[ACKS + 1..]].concat()
     }
 
@@ -143,7 +144,7 @@ struct Exploration<'e> {
 }
 
 /// Explores all `targets`. Returns the advice so far, and the error that ended it early.
-pub fn explore<'e>(
+pub(crate) fn explore<'e>(
     search: &'e Search,
     targets: &'e [&'e str],
     points: &'e mut Vec<TargetResult>,
@@ -336,4 +337,4 @@ fn fastest(points: Vec<&TargetResult>) -> Option<&TargetResult> {
 }
 
 #[cfg(test)]
-pub mod tests;
+pub(crate) mod tests;

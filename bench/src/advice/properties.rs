@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use millrace_engine::text::{escape_controls, is_secret, split_setting};
-use millrace_net::client::security::ClientSecurity;
+use millrace_base::text::{escape_controls, is_secret, split_setting};
+use millrace_client::security::ClientSecurity;
 
 use super::judge::{is_end_to_end, latency_us};
 use crate::{
@@ -19,13 +19,13 @@ const COLUMNS: usize = 88;
 const REQUEST_BYTES: usize = 1 << 20;
 
 /// A value of `--client`, for a sentence.
-pub fn client_name(client: &str) -> &str {
+pub(crate) fn client_name(client: &str) -> &str {
     if client == "java" { "the Java client" } else { client }
 }
 
 /// Fills in whether each recommendation is confirmed, what it can lose, and its properties.
 /// `no_client` is the reason why the real client did not run.
-pub fn write_properties(run: &mut RunResult, scenario: &Scenario, no_client: Option<&str>) {
+pub(crate) fn write_properties(run: &mut RunResult, scenario: &Scenario, no_client: Option<&str>) {
     let Some(advice) = &mut run.advice else { return };
     let (question, client) = (advice.question, scenario.client().to_string());
     let (name, seconds) = (client_name(&client), question.confirm_duration_s);

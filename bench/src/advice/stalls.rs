@@ -10,7 +10,7 @@ use crate::{
 const AMPLE: f64 = 0.5;
 
 /// Why `confirming` misses the limit if the `others` with its target and `acks` count too.
-pub fn reason(
+pub(crate) fn reason(
     confirming: &TargetResult,
     others: &[&TargetResult],
     question: Question,

@@ -13,7 +13,7 @@ type Model = fn(Phase, &Scenario) -> (f64, f64);
 const STALL_US: f64 = 1.5e6;
 
 /// Lingering adds its time and saves CPU, larger batches save a little, and zstd costs much.
-pub fn plausible(_: Phase, load: &Scenario) -> (f64, f64) {
+pub(crate) fn plausible(_: Phase, load: &Scenario) -> (f64, f64) {
     let linger_ms = load.linger_ms as f64;
     let acks_us = if load.acks == "all" { 3_000.0 } else { 1_000.0 };
     let codec_us = if load.compression_type == "none" { 0.0 } else { 20.0 };
@@ -51,7 +51,7 @@ fn point(name: &str, phase: Phase, trial: &Trial, model: Model) -> TargetResult 
 }
 
 /// An exploration of two targets that both behave as `model` says.
-pub fn explored(max_latency_ms: f64, prefer: Preference, model: Model) -> RunResult {
+pub(crate) fn explored(max_latency_ms: f64, prefer: Preference, model: Model) -> RunResult {
     let vary =
         ["acks=1,all", "batch.size=16k,64k", "linger.ms=0,5,20", "compression.type=none,zstd"];
     let scenario = Scenario { vary: vary.map(str::to_owned).into(), ..Scenario::default() };

@@ -294,16 +294,16 @@ fn usable(values: Vec<Option<f64>>) -> Vec<f64> {
 
 /// How a figure is judged and shown.
 pub(super) struct Metric {
-    pub name: &'static str,
-    pub more_is_worse: bool,
-    pub format: fn(f64) -> String,
+    pub(crate) name: &'static str,
+    pub(crate) more_is_worse: bool,
+    pub(crate) format: fn(f64) -> String,
 }
 
 /// The value of a whole run, and that of each repetition.
 type Values = (Option<f64>, Vec<Option<f64>>);
 
 impl Metric {
-    pub fn change(
+    pub(crate) fn change(
         &self,
         target: &str,
         [one, other]: [Values; 2],

@@ -27,7 +27,7 @@ pub(super) fn of_ratio(before: &[f64], after: &[f64]) -> Option<(f64, f64)> {
 
 #[cfg(test)]
 mod tests {
-    use millrace_engine::io::fake::Random;
+    use millrace_base::io::fake::Random;
 
     use super::*;
 

@@ -25,11 +25,9 @@ const NOTES: usize = 12;
 #[derive(Clone, Debug)]
 pub struct Comparison {
     /// What changed, target by target.
-    pub changes: Vec<Change>,
+    pub(crate) changes: Vec<Change>,
     /// What else a reader must know, a line each.
-    pub notes: Vec<String>,
-    /// The least change that counts, as a share: 0.1 for a tenth.
-    pub threshold: f64,
+    pub(crate) notes: Vec<String>,
 }
 
 impl Comparison {
@@ -89,7 +87,7 @@ impl Comparison {
                     .to_owned(),
             );
         }
-        Ok(Self { changes, notes, threshold })
+        Ok(Self { changes, notes })
     }
 
     /// The figures that are worse, beyond threshold and noise.

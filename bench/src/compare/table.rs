@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use millrace_engine::text::escape_controls;
+use millrace_base::text::escape_controls;
 
 use super::{Change, Comparison, Verdict};
 

@@ -7,7 +7,7 @@ use std::{
     time::Duration,
 };
 
-use millrace_net::client::error::{ClientError, Result};
+use millrace_client::error::{ClientError, Result};
 use serde::{Serialize, de::DeserializeOwned};
 
 use super::{

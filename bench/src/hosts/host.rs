@@ -11,8 +11,8 @@ use std::{
     time::{Duration, Instant},
 };
 
-use millrace_engine::text::escape_controls;
-use millrace_net::client::error::{ClientError, Kind, Result};
+use millrace_base::text::escape_controls;
+use millrace_client::error::{ClientError, Kind, Result};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 
 use super::{
@@ -68,7 +68,7 @@ struct State {
 
 impl Host {
     /// A worker that the user has started.
-    pub fn new(name: &str, pipe: Pipe) -> Self {
+    pub(crate) fn new(name: &str, pipe: Pipe) -> Self {
         let state = Mutex::new(State { pipe: Some(pipe), ..State::default() });
         Self { name: name.to_owned(), state, loss: OnceLock::new() }
     }
@@ -90,17 +90,17 @@ impl Host {
         Ok(host)
     }
 
-    pub fn name(&self) -> &str {
+    pub(crate) fn name(&self) -> &str {
         &self.name
     }
 
     /// Why the connection was lost, if it was.
-    pub fn loss(&self) -> Option<String> {
+    pub(crate) fn loss(&self) -> Option<String> {
         self.loss.get().cloned()
     }
 
     /// Whether the benchmark started the worker, which then has a directory for files.
-    pub fn takes_files(&self) -> bool {
+    pub(crate) fn takes_files(&self) -> bool {
         self.state().process.is_some()
     }
 
@@ -118,7 +118,7 @@ impl Host {
     }
 
     /// Sends a request and waits for its response. If `go_on` ends the wait, the worker ends too.
-    pub fn call<T: DeserializeOwned>(
+    pub(crate) fn call<T: DeserializeOwned>(
         &self,
         request: &impl Serialize,
         go_on: GoOn<'_>,
@@ -127,7 +127,7 @@ impl Host {
     }
 
     /// As [`Host::call`], with all `hosts` at once.
-    pub fn call_all<T: DeserializeOwned>(
+    pub(crate) fn call_all<T: DeserializeOwned>(
         hosts: &[Arc<Self>],
         request: &impl Serialize,
         go_on: GoOn<'_>,
@@ -137,7 +137,7 @@ impl Host {
     }
 
     /// Copies the local file `from` to the path `to` in the worker's directory, once.
-    pub fn copy(&self, from: &Path, to: &Path, go_on: GoOn<'_>) -> Result<()> {
+    pub(crate) fn copy(&self, from: &Path, to: &Path, go_on: GoOn<'_>) -> Result<()> {
         if !self.state().copied.insert(to.to_owned()) {
             return Ok(());
         }

@@ -9,8 +9,8 @@ use std::{
     time::{Duration, Instant},
 };
 
-use millrace_engine::text::escape_controls;
-use millrace_net::client::error::{ClientError, Result};
+use millrace_base::text::escape_controls;
+use millrace_client::error::{ClientError, Result};
 use serde_json::{Value, json};
 
 use super::{
@@ -41,7 +41,7 @@ pub(super) struct Job {
 }
 
 impl Job {
-    pub fn create(options: &HostOptions, count: u16, go_on: GoOn<'_>) -> Result<Self> {
+    pub(crate) fn create(options: &HostOptions, count: u16, go_on: GoOn<'_>) -> Result<Self> {
         let (kubectl, name) = (&options.kubectl, format!("millrace-bench-{:08x}", new_run()));
         let mut text = manifest(options, &name, count).to_string();
         if let Some(patch) = &options.job_patch {
@@ -61,7 +61,7 @@ impl Job {
     }
 
     /// Attaches to each of `count` pods as soon as it runs. Returns them with their addresses.
-    pub fn attach(&self, count: usize, go_on: GoOn<'_>) -> Result<Vec<(Arc<Host>, String)>> {
+    pub(crate) fn attach(&self, count: usize, go_on: GoOn<'_>) -> Result<Vec<(Arc<Host>, String)>> {
         let (mut hosts, began) = (Vec::<(Arc<Host>, String)>::new(), Instant::now());
         let selector = format!("--selector=job-name={}", self.name);
         while hosts.len() < count {

@@ -12,7 +12,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use millrace_net::client::error::{ClientError, Result};
+use millrace_client::error::{ClientError, Result};
 use serde::{Deserialize, Serialize};
 
 use super::{

@@ -20,7 +20,7 @@ mod tool;
 use std::sync::Arc;
 
 pub(crate) use host::{GoOn, Host, Message, VERSION};
-use millrace_net::client::error::{ClientError, Kind, Result};
+use millrace_client::error::{ClientError, Kind, Result};
 pub use options::HostOptions;
 pub(crate) use ports::free_port;
 

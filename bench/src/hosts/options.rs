@@ -58,8 +58,8 @@ pub struct HostOptions {
 /// A host as `ssh` takes it, and the address for its brokers if the user chose one.
 #[derive(Clone, Debug)]
 pub(super) struct Destination {
-    pub name: String,
-    pub address: Option<String>,
+    pub(crate) name: String,
+    pub(crate) address: Option<String>,
 }
 
 fn destination(text: &str) -> Result<Destination, String> {

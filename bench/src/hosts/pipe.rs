@@ -39,7 +39,7 @@ pub(crate) struct Pipe {
 pub(crate) struct Deadline(Arc<Mutex<Instant>>);
 
 impl Deadline {
-    pub fn has_passed(&self) -> bool {
+    pub(crate) fn has_passed(&self) -> bool {
         Instant::now() >= *self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -62,7 +62,7 @@ impl Read for Watched {
 
 impl Pipe {
     /// Writes `preamble` to `output` before any message.
-    pub fn new(
+    pub(crate) fn new(
         input: Box<dyn Read + Send>,
         mut output: Box<dyn Write + Send>,
         preamble: Arc<[u8]>,
@@ -86,17 +86,17 @@ impl Pipe {
         Ok(Self { outgoing, incoming, deadline })
     }
 
-    pub fn deadline(&self) -> Deadline {
+    pub(crate) fn deadline(&self) -> Deadline {
         self.deadline.clone()
     }
 
     /// Queues a message. The next [`Pipe::receive`] reports a failure.
-    pub fn send(&self, message: Vec<u8>) {
+    pub(crate) fn send(&self, message: Vec<u8>) {
         let _closed = self.outgoing.try_send(message);
     }
 
     /// Waits for a message, for as long as the other end is alive and `go_on` agrees.
-    pub fn receive(&self, go_on: &dyn Fn() -> bool) -> io::Result<Vec<u8>> {
+    pub(crate) fn receive(&self, go_on: &dyn Fn() -> bool) -> io::Result<Vec<u8>> {
         loop {
             let is_silent = self.deadline.has_passed();
             let failure = match self.incoming.recv_timeout(POLL_INTERVAL) {

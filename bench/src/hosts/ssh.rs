@@ -5,8 +5,8 @@
 
 use std::{fs, net::IpAddr, process::Command, sync::Arc};
 
-use millrace_engine::text::escape_controls;
-use millrace_net::client::error::{ClientError, Result};
+use millrace_base::text::escape_controls;
+use millrace_client::error::{ClientError, Result};
 
 use super::{
     GoOn, Host, HostOptions, interrupted,
@@ -63,9 +63,9 @@ fn command(options: &HostOptions, host: &Destination, script: &str, words: &[Str
 /// What a run needs of its hosts.
 #[derive(Clone, Copy)]
 pub(super) struct Needs {
-    pub clients_need_java: bool,
+    pub(crate) clients_need_java: bool,
     /// What one load stores on each of the brokers' hosts.
-    pub bytes: f64,
+    pub(crate) bytes: f64,
 }
 
 /// The address at which ssh reached a host, or what that host lacks.

@@ -8,7 +8,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use millrace_engine::text::escape_controls;
+use millrace_base::text::escape_controls;
 use nix::{
     sys::signal::{Signal, killpg},
     unistd::Pid,
@@ -34,7 +34,7 @@ pub(super) struct Call {
 }
 
 impl Call {
-    pub fn start(mut command: Command, input: String) -> Result<Self, String> {
+    pub(crate) fn start(mut command: Command, input: String) -> Result<Self, String> {
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
         let mut child = command.spawn().map_err(|error| format!("cannot run sh: {error}"))?;
         let group = Pid::from_raw(child.id().cast_signed());
@@ -47,7 +47,7 @@ impl Call {
     }
 
     /// Returns its output, or why it has failed.
-    pub fn finish(mut self, go_on: GoOn<'_>) -> Result<String, String> {
+    pub(crate) fn finish(mut self, go_on: GoOn<'_>) -> Result<String, String> {
         let output = loop {
             match self.output.take_if(|it| it.is_finished()) {
                 Some(thread) => break thread.join().expect("it only waits"),

@@ -14,20 +14,20 @@ const NS_PER_MS: f64 = 1e6;
 
 /// A stretch of time and what was recorded in it.
 #[derive(Clone, Copy, Debug)]
-pub struct Interval<'a> {
+pub(crate) struct Interval<'a> {
     /// When it began, since the start of the log.
-    pub from: Duration,
+    pub(crate) from: Duration,
     /// How long it took.
-    pub length: Duration,
+    pub(crate) length: Duration,
     /// Its latencies.
-    pub latencies: &'a Distribution,
+    pub(crate) latencies: &'a Distribution,
 }
 
 /// Writes intervals in the order given, as a log that began at `start`.
 ///
 /// # Errors
 /// When `out` takes no more.
-pub fn write_log(
+pub(crate) fn write_log(
     out: &mut impl Write,
     start: SystemTime,
     intervals: &[Interval<'_>],

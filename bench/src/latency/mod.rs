@@ -58,7 +58,6 @@ impl Distribution {
     }
 
     /// None yet; two significant digits in a tenth of the memory, where there are many of them.
-    #[must_use]
     pub(crate) fn coarse() -> Self {
         Self::with_digits(2)
     }
@@ -80,19 +79,17 @@ impl Distribution {
     }
 
     /// Adds all of another.
-    pub fn add(&mut self, other: &Self) {
+    pub(crate) fn add(&mut self, other: &Self) {
         self.histogram.add(&other.histogram).expect("all have the same range");
     }
 
     /// Latencies in it.
-    #[must_use]
-    pub fn count(&self) -> u64 {
+    pub(crate) fn count(&self) -> u64 {
         self.histogram.len()
     }
 
     /// The latency that this share of all, from 0 to 1, does not exceed.
-    #[must_use]
-    pub fn at(&self, quantile: f64) -> Duration {
+    pub(crate) fn at(&self, quantile: f64) -> Duration {
         Duration::from_nanos(self.histogram.value_at_quantile(quantile))
     }
 
@@ -112,20 +109,17 @@ impl Distribution {
     }
 
     /// The percentile beyond which lies one record in `one_in`, in microseconds, if enough do.
-    #[must_use]
     pub(crate) fn beyond_us(&self, one_in: u64) -> Option<f64> {
         let is_supported = self.count() >= BEYOND_MIN * one_in;
         is_supported.then(|| microseconds(self.at(1.0 - 1.0 / one_in as f64)))
     }
 
     /// The longest in microseconds, if there is one.
-    #[must_use]
     pub(crate) fn max_us(&self) -> Option<f64> {
         (self.count() > 0).then(|| microseconds(Duration::from_nanos(self.histogram.max())))
     }
 
     /// The figures as they are published.
-    #[must_use]
     pub(crate) fn published(&self) -> Latency {
         Latency {
             count: self.count(),
@@ -155,7 +149,6 @@ impl Distribution {
 
     /// How many there are from each bound up to the next; the last row has no end. What is below
     /// the first bound counts in the first row.
-    #[must_use]
     pub(crate) fn rows(&self, bounds_us: &[f64]) -> Vec<u64> {
         let mut rows = vec![0; bounds_us.len()];
         for step in self.histogram.iter_recorded() {
@@ -195,13 +188,11 @@ impl Default for Distribution {
 }
 
 /// A time in microseconds, as results have it.
-#[must_use]
 pub(crate) fn microseconds(time: Duration) -> f64 {
     time.as_secs_f64() * 1e6
 }
 
 /// A time in nanoseconds, 584 years at most.
-#[must_use]
 pub(crate) fn nanoseconds(latency: Duration) -> u64 {
     u64::try_from(latency.as_nanos()).unwrap_or(u64::MAX)
 }

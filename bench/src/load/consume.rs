@@ -10,7 +10,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use millrace_net::client::{
+use millrace_client::{
     admin::OffsetSpec,
     config::ConsumerConfig,
     consumer::{Consumer, RecordView},
@@ -44,11 +44,11 @@ const TAIL_FETCH_BYTES: i32 = 1 << 20;
 
 /// What the tail reader found.
 #[derive(Clone, Copy, Debug)]
-pub struct Read {
+pub(crate) struct Read {
     /// From when a record was due to when it was read.
-    pub latency: Quantiles,
+    pub(crate) latency: Quantiles,
     /// Records of the run that count.
-    pub records: u64,
+    pub(crate) records: u64,
 }
 
 #[derive(Debug)]
@@ -61,7 +61,7 @@ struct Shared {
 
 /// A thread that reads what the run writes.
 #[derive(Debug)]
-pub struct Tail {
+pub(crate) struct Tail {
     shared: Arc<Shared>,
     begin: mpsc::SyncSender<Instant>,
     thread: JoinHandle<()>,
@@ -69,7 +69,7 @@ pub struct Tail {
 
 impl Tail {
     /// Starts behind everything that the topic holds now.
-    pub fn start(load: &Load, topic: &Topic, run: u32, schedule: Schedule) -> Result<Self> {
+    pub(crate) fn start(load: &Load, topic: &Topic, run: u32, schedule: Schedule) -> Result<Self> {
         let mut consumer = assigned(load, load.consumer_config(TAIL_FETCH_BYTES)?, topic)?;
         for &partition in &topic.partitions {
             let end = consumer.offset(&topic.name, partition, OffsetSpec::Latest)?.offset;
@@ -94,13 +94,13 @@ impl Tail {
     }
 
     /// The run begins at `start`.
-    pub fn begin(&self, start: Instant) {
+    pub(crate) fn begin(&self, start: Instant) {
         // The thread listens until it is told, so it is there.
         let _ = self.begin.send(start);
     }
 
     /// Waits until `records` were read, for at most `limit`.
-    pub fn finish(self, records: u64, limit: Duration) -> Result<Read> {
+    pub(crate) fn finish(self, records: u64, limit: Duration) -> Result<Read> {
         let deadline = Instant::now() + limit;
         while self.shared.records.load(Ordering::Relaxed) < records
             && Instant::now() < deadline
@@ -256,7 +256,7 @@ fn read_alone(
 
 /// Reads what the topic holds, up to its present end, or `--records` of it; with `--wait-ms` also
 /// what comes meanwhile.
-pub fn drain(load: &Load, topic: Topic, progress: Option<Progress>) -> Result<Report> {
+pub(crate) fn drain(load: &Load, topic: Topic, progress: Option<Progress>) -> Result<Report> {
     let (mut consumer, held) = Reader::connect(load, &topic)?;
     let wanted = match load.wait_ms {
         Some(_) => load.records.unwrap_or(u64::MAX),

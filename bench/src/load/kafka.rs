@@ -2,7 +2,7 @@
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use millrace_engine::text::utc;
+use millrace_base::text::utc;
 
 use super::{
     Mode,

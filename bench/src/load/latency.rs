@@ -9,23 +9,23 @@ use crate::latency::{Distribution, Quantiles};
 
 /// Latencies so far.
 #[derive(Debug, Default)]
-pub struct Latency {
+pub(crate) struct Latency {
     distribution: Mutex<Distribution>,
 }
 
 impl Latency {
     /// None yet.
-    pub fn new() -> Self {
+    pub(crate) fn new() -> Self {
         Self::default()
     }
 
     /// Adds one.
-    pub fn record(&self, latency: Duration) {
+    pub(crate) fn record(&self, latency: Duration) {
         self.distribution.lock().unwrap_or_else(PoisonError::into_inner).record(latency);
     }
 
     /// The figures so far.
-    pub fn quantiles(&self) -> Quantiles {
+    pub(crate) fn quantiles(&self) -> Quantiles {
         self.distribution.lock().unwrap_or_else(PoisonError::into_inner).quantiles()
     }
 }

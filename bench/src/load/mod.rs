@@ -20,7 +20,7 @@ mod values;
 use std::{path::PathBuf, time::Duration};
 
 use clap::{Args, ValueEnum};
-use millrace_net::client::{
+use millrace_client::{
     admin::NewTopic,
     config::{ConsumerConfig, ProducerConfig},
     error::{ClientError, Result},

@@ -2,7 +2,7 @@
 
 use std::collections::HashSet;
 
-use millrace_net::client::error::Result;
+use millrace_client::error::Result;
 
 use super::{Load, Mode, schedule::DEFAULT_DURATION_S, values};
 use crate::{

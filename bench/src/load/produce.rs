@@ -8,7 +8,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use millrace_net::client::{
+use millrace_client::{
     config::ProducerConfig,
     error::{ClientError, Result},
     producer::ProducerRecord,
@@ -79,7 +79,7 @@ impl Snapshot {
 }
 
 /// Runs the load with a producer, and a consumer behind it if asked for.
-pub fn run(
+pub(crate) fn run(
     load: &Load,
     options: PerfOptions,
     config: (ProducerConfig, TransactionConfig),

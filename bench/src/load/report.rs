@@ -13,36 +13,35 @@ use crate::{
 
 /// How well an open loop kept to its schedule.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub struct Punctuality {
+pub(crate) struct Punctuality {
     /// How late records were handed over to the producer.
-    pub lateness: Quantiles,
+    pub(crate) lateness: Quantiles,
     /// Share of records that were late by more than 10 ms.
-    pub late_share: f64,
+    pub(crate) late_share: f64,
 }
 
 impl Punctuality {
     /// Whether at most one in a hundred records was late.
-    #[must_use]
-    pub fn is_held(&self) -> bool {
+    pub(crate) fn is_held(&self) -> bool {
         self.late_share <= LATE_SHARE_MAX
     }
 }
 
 /// The transactions that a run committed after its warm-up.
 #[derive(Clone, Copy, Debug)]
-pub struct Commits {
+pub(crate) struct Commits {
     /// Their count, and how long each commit took.
-    pub latency: Quantiles,
+    pub(crate) latency: Quantiles,
     /// The time until the last one was committed.
-    pub elapsed: Duration,
+    pub(crate) elapsed: Duration,
 }
 
 /// Some acknowledged records.
 #[derive(Clone, Copy, Debug)]
-pub struct Sent {
-    pub bytes: u64,
-    pub elapsed: Duration,
-    pub latency: Quantiles,
+pub(crate) struct Sent {
+    pub(crate) bytes: u64,
+    pub(crate) elapsed: Duration,
+    pub(crate) latency: Quantiles,
 }
 
 /// The figures of a run, warm-up left out.
@@ -224,7 +223,7 @@ pub(super) fn count_as_f64(count: u64) -> f64 {
 }
 
 /// CPU time used meanwhile, and memory at the end.
-pub fn used_between(before: Option<Usage>, after: Option<Usage>) -> Option<Usage> {
+pub(crate) fn used_between(before: Option<Usage>, after: Option<Usage>) -> Option<Usage> {
     let (before, after) = (before?, after?);
     Some(Usage { cpu: after.cpu.saturating_sub(before.cpu), rss_bytes: after.rss_bytes })
 }

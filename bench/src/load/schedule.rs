@@ -5,11 +5,11 @@ use std::time::Duration;
 use super::Load;
 
 /// How long a run without `--records` and `--duration` takes, in seconds.
-pub const DEFAULT_DURATION_S: u64 = 30;
+pub(crate) const DEFAULT_DURATION_S: u64 = 30;
 
 /// The schedule of a run.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub struct Schedule {
+pub(crate) struct Schedule {
     rate: Option<f64>,
     warmup: Duration,
     end: End,
@@ -23,7 +23,7 @@ enum End {
 
 /// What to do with the next record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Next {
+pub(crate) enum Next {
     /// Hand it over once this time since the start has passed.
     Due(Duration),
     /// The run is over.
@@ -32,7 +32,7 @@ pub enum Next {
 
 impl Schedule {
     /// The schedule that `load` asks for.
-    pub fn of(load: &Load) -> Self {
+    pub(crate) fn of(load: &Load) -> Self {
         let end = match load.records {
             Some(records) => End::Records(records),
             None => {
@@ -45,7 +45,7 @@ impl Schedule {
 
     /// Record number `sent` (from 0), of which `measured` came after the warm-up, at `elapsed`
     /// since the start.
-    pub fn next(&self, sent: u64, measured: u64, elapsed: Duration) -> Next {
+    pub(crate) fn next(&self, sent: u64, measured: u64, elapsed: Duration) -> Next {
         let due = self.rate.map_or(elapsed, |rate| offset(sent, rate));
         let over = match self.end {
             End::Records(records) => measured >= records,
@@ -55,12 +55,12 @@ impl Schedule {
     }
 
     /// Whether a record that was due then counts.
-    pub fn is_measured(&self, due: Duration) -> bool {
+    pub(crate) fn is_measured(&self, due: Duration) -> bool {
         due >= self.warmup
     }
 
     /// Whether records are due at fixed instants.
-    pub fn is_open_loop(&self) -> bool {
+    pub(crate) fn is_open_loop(&self) -> bool {
         self.rate.is_some()
     }
 }

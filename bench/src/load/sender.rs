@@ -5,7 +5,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use millrace_net::client::{
+use millrace_client::{
     config::ProducerConfig,
     error::Result,
     producer::{Batching, Callback, Producer, ProducerRecord},
@@ -19,7 +19,7 @@ use crate::{
 };
 
 /// A connected producer.
-pub enum Sender {
+pub(crate) enum Sender {
     /// Without transactions.
     Plain(Producer),
     /// With them.
@@ -28,7 +28,7 @@ pub enum Sender {
 
 impl Sender {
     /// Connects, with transactions if there is a transactional ID.
-    pub fn connect(
+    pub(crate) fn connect(
         load: &Load,
         (config, transactions): (ProducerConfig, TransactionConfig),
     ) -> Result<Self> {
@@ -48,7 +48,7 @@ impl Sender {
     }
 
     /// Waits until a record is `due`, counted from `start`.
-    pub fn wait(&mut self, start: Instant, due: Duration) -> Result<()> {
+    pub(crate) fn wait(&mut self, start: Instant, due: Duration) -> Result<()> {
         match self {
             Self::Plain(_) => thread::sleep(due.saturating_sub(start.elapsed())),
             Self::Transactional(committer) => committer.sleep_until(start + due)?,
@@ -57,7 +57,7 @@ impl Sender {
     }
 
     /// When a record that was `due` should have been sent. No record can be sent during a commit.
-    pub fn sendable_at(&self, start: Instant, due: Duration) -> Duration {
+    pub(crate) fn sendable_at(&self, start: Instant, due: Duration) -> Duration {
         match self {
             Self::Plain(_) => due,
             Self::Transactional(committer) => committer.sendable_at(start + due) - start,
@@ -65,7 +65,7 @@ impl Sender {
     }
 
     /// Queues a record.
-    pub fn send(
+    pub(crate) fn send(
         &mut self,
         record: &ProducerRecord<'_>,
         callback: Callback,
@@ -78,7 +78,7 @@ impl Sender {
     }
 
     /// The requests so far.
-    pub fn requests(&self) -> Requests {
+    pub(crate) fn requests(&self) -> Requests {
         match self {
             Self::Plain(producer) => producer.request_totals().into(),
             Self::Transactional(committer) => committer.producer().request_totals().into(),
@@ -86,7 +86,7 @@ impl Sender {
     }
 
     /// Waits for every record and commits the last transaction. The measurement began at `since`.
-    pub fn finish(&mut self, since: Instant) -> Result<Option<Commits>> {
+    pub(crate) fn finish(&mut self, since: Instant) -> Result<Option<Commits>> {
         match self {
             Self::Plain(producer) => {
                 producer.flush();

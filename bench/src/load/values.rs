@@ -2,7 +2,7 @@
 
 use std::{ops::Range, path::Path};
 
-use millrace_net::client::error::{ClientError, Result};
+use millrace_client::error::{ClientError, Result};
 
 use super::{KeyDistribution, Load, Mode, PerfOptions};
 use crate::{
@@ -17,7 +17,7 @@ const LETTERS_MAX: usize = 8 << 20;
 
 /// Where values come from.
 #[derive(Debug)]
-pub enum Values {
+pub(crate) enum Values {
     /// A stamp and noise.
     Stamped(Payload),
     /// Random capital letters, as Kafka's tool sends, and the part that was the last value.
@@ -30,7 +30,7 @@ pub enum Values {
 
 impl Values {
     /// Those that `load` asks for, in the run `run`.
-    pub fn of(load: &Load, options: PerfOptions, run: u32) -> Result<Self> {
+    pub(crate) fn of(load: &Load, options: PerfOptions, run: u32) -> Result<Self> {
         let mut random = Random::new(options.random_seed.cast_unsigned());
         if load.payload_monotonic {
             return Ok(Self::Counted(String::new()));
@@ -57,7 +57,7 @@ impl Values {
     }
 
     /// The value of the record that `stamp` describes.
-    pub fn next(&mut self, stamp: Stamp) -> &[u8] {
+    pub(crate) fn next(&mut self, stamp: Stamp) -> &[u8] {
         match self {
             Self::Stamped(payload) => payload.next(stamp),
             Self::Letters(letters, last) => {
@@ -78,7 +78,7 @@ impl Values {
 }
 
 /// The bytes of the payload file, and the place of each value in them. There is at least one.
-pub fn of_file(load: &Load, path: &Path) -> Result<(Vec<u8>, Vec<Range<usize>>)> {
+pub(crate) fn of_file(load: &Load, path: &Path) -> Result<(Vec<u8>, Vec<Range<usize>>)> {
     let file = PayloadFile::read(path)?;
     let delimiter = unescaped(&load.payload_delimiter).ok_or_else(|| {
         ClientError::invalid("--payload-delimiter must be plain text, not a regular expression")
@@ -113,7 +113,7 @@ fn split(bytes: Vec<u8>, delimiter: &str) -> (Vec<u8>, Vec<Range<usize>>) {
 }
 
 /// The key of record `number`, as text.
-pub fn key(options: PerfOptions, number: u64) -> Option<String> {
+pub(crate) fn key(options: PerfOptions, number: u64) -> Option<String> {
     let drawn = match options.key_distribution {
         KeyDistribution::None => return None,
         KeyDistribution::Range => number,

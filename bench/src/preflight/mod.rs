@@ -2,7 +2,7 @@
 
 mod ownership;
 
-use millrace_net::client::{
+use millrace_client::{
     admin::{Admin, NewTopic, Operation},
     error::{ClientError, Result},
     security::ClientSecurity,
@@ -30,19 +30,19 @@ pub struct Preflight {
 
 /// What a command does on a cluster that it did not start.
 pub(crate) struct Access<'a> {
-    pub servers: &'a str,
-    pub topics: &'a [String],
+    pub(crate) servers: &'a str,
+    pub(crate) topics: &'a [String],
     /// Whether the topics are created and deleted for each load.
-    pub is_temporary: bool,
+    pub(crate) is_temporary: bool,
     /// The credentials for creating and deleting topics.
-    pub admin: &'a ClientSecurity,
+    pub(crate) admin: &'a ClientSecurity,
     /// Those of the producers. Workers have their own, which cannot be checked here.
-    pub writer: Option<&'a ClientSecurity>,
+    pub(crate) writer: Option<&'a ClientSecurity>,
     /// Those of the consumers, if there are any in this process.
-    pub reader: Option<&'a ClientSecurity>,
-    pub has_groups: bool,
+    pub(crate) reader: Option<&'a ClientSecurity>,
+    pub(crate) has_groups: bool,
     /// Whether the command itself could send this value. It is for values without a stamp.
-    pub sends: &'a dyn Fn(&[u8]) -> bool,
+    pub(crate) sends: &'a dyn Fn(&[u8]) -> bool,
 }
 
 impl Preflight {

@@ -7,7 +7,7 @@ use std::{
     sync::Arc,
 };
 
-use millrace_net::client::{
+use millrace_client::{
     admin::Admin,
     cluster::TopicInfo,
     config::IsolationLevel,
@@ -26,7 +26,7 @@ const PARTITIONS_MAX: usize = 32;
 const RECORDS: i64 = 32;
 
 /// Describes the first of `topics` that has such records.
-pub fn first_used<'t>(
+pub(crate) fn first_used<'t>(
     admin: &mut Admin,
     topics: impl Iterator<Item = &'t TopicInfo>,
     access: &Access<'_>,

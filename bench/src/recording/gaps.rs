@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use crate::{latency::microseconds, result::Gap, tally::tick};
 
 /// The number of a topic and one of its partitions.
-pub type Partition = (usize, i32);
+pub(crate) type Partition = (usize, i32);
 
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 struct Wait {
@@ -22,7 +22,7 @@ struct Wait {
 
 /// The gaps of one producer, or the merged gaps of several.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub struct Gaps {
+pub(crate) struct Gaps {
     /// The longest gap that ended in each tick, so that memory does not grow with the rate.
     longest: BTreeMap<u64, Wait>,
     /// The latest acknowledgement of each partition. It is of no use after a merge.
@@ -32,7 +32,7 @@ pub struct Gaps {
 
 impl Gaps {
     /// Notes a record that was due at `due`, and was acknowledged or failed at `ended`.
-    pub fn note(&mut self, partition: Partition, due: Duration, ended: Duration) {
+    pub(crate) fn note(&mut self, partition: Partition, due: Duration, ended: Duration) {
         let latest = self.latest.entry(partition).or_default();
         let from = due.max(*latest);
         *latest = ended.max(*latest);
@@ -47,19 +47,23 @@ impl Gaps {
     }
 
     /// Adds the gaps of another producer.
-    pub fn add(&mut self, other: &Self) {
+    pub(crate) fn add(&mut self, other: &Self) {
         other.longest.values().for_each(|wait| self.keep(*wait));
     }
 
     /// The longest gap that overlaps `span`. Only its part from the start of `span` on counts,
     /// because a fault is not the cause of an earlier wait.
-    pub fn longest(&self, span: &Range<Duration>) -> Option<Gap> {
+    pub(crate) fn longest(&self, span: &Range<Duration>) -> Option<Gap> {
         self.longest_of(span, |_| true)
     }
 
     /// The longest gaps of `span` before and after `border`. A gap that crosses the border counts
     /// whole, for the side that has most of it.
-    pub fn longest_around(&self, span: &Range<Duration>, border: Duration) -> [Option<Gap>; 2] {
+    pub(crate) fn longest_around(
+        &self,
+        span: &Range<Duration>,
+        border: Duration,
+    ) -> [Option<Gap>; 2] {
         let is_after = |wait: &Wait| wait.from + wait.length / 2 >= border;
         [false, true].map(|side| self.longest_of(span, |wait| is_after(wait) == side))
     }

@@ -20,7 +20,7 @@ const PLACES_MAX: usize = 1 << 17;
 
 /// Times in nanoseconds, 1 at least, by producer and place in its order.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub struct Moments {
+pub(crate) struct Moments {
     producers: Vec<Vec<Option<NonZeroU64>>>,
     /// How often the stride has been doubled.
     doublings: u32,
@@ -30,7 +30,7 @@ pub struct Moments {
 
 impl Moments {
     /// Notes a record that passes now.
-    pub fn note(&mut self, stamp: Stamp, now: Duration) {
+    pub(crate) fn note(&mut self, stamp: Stamp, now: Duration) {
         let stride = STRIDE << self.doublings;
         if stamp.sequence & (stride - 1) == 0 {
             let producer = usize::try_from(stamp.producer).expect("there are few producers");
@@ -76,18 +76,22 @@ impl Moments {
     }
 
     /// Adds those of other records.
-    pub fn merge(&mut self, other: &Self) {
+    pub(crate) fn merge(&mut self, other: &Self) {
         other.all().for_each(|(producer, sequence, time)| self.keep(producer, sequence, time));
     }
 
     /// Adds to `times` how long each record took from here to `later`, from the sequence `first` of
     /// each producer on. One that was there before counts as 0.
-    pub fn distances(&self, later: &Self, first: &[u64], times: &mut Distribution) {
+    pub(crate) fn distances(&self, later: &Self, first: &[u64], times: &mut Distribution) {
         self.pairs(later, first).for_each(|(from, to)| times.record(to.saturating_sub(from)));
     }
 
     /// The times here and in `other` of each record that has both, from `first` on likewise.
-    pub fn pairs(&self, other: &Self, first: &[u64]) -> impl Iterator<Item = (Duration, Duration)> {
+    pub(crate) fn pairs(
+        &self,
+        other: &Self,
+        first: &[u64],
+    ) -> impl Iterator<Item = (Duration, Duration)> {
         let time = |ns: NonZeroU64| Duration::from_nanos(ns.get());
         let counted = self.all().filter(|it| it.1 >= first.get(it.0).copied().unwrap_or(0));
         counted.filter_map(move |(producer, sequence, mine)| {

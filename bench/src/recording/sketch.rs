@@ -14,7 +14,7 @@ const STEP_BITS: u32 = 6;
 
 /// Counts of latencies in logarithmic buckets.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub struct Sketch {
+pub(crate) struct Sketch {
     /// The number of the bucket of `counts[0]`.
     first: usize,
     counts: Vec<u32>,
@@ -34,11 +34,11 @@ fn upper_ns(bucket: usize) -> u64 {
 }
 
 impl Sketch {
-    pub fn record(&mut self, latency: Duration) {
+    pub(crate) fn record(&mut self, latency: Duration) {
         self.record_many(latency, 1);
     }
 
-    pub fn record_many(&mut self, latency: Duration, count: u32) {
+    pub(crate) fn record_many(&mut self, latency: Duration, count: u32) {
         let ns = nanoseconds(latency);
         self.max_ns = self.max_ns.max(ns);
         self.add_to(bucket(ns), count);
@@ -59,17 +59,17 @@ impl Sketch {
         self.counts[at] = self.counts[at].saturating_add(count);
     }
 
-    pub fn add(&mut self, other: &Self) {
+    pub(crate) fn add(&mut self, other: &Self) {
         self.max_ns = self.max_ns.max(other.max_ns);
         (other.first..).zip(&other.counts).for_each(|(bucket, count)| self.add_to(bucket, *count));
     }
 
     /// Frees the room for more buckets, once few more records are expected.
-    pub fn shrink(&mut self) {
+    pub(crate) fn shrink(&mut self) {
         self.counts.shrink_to_fit();
     }
 
-    pub fn count(&self) -> u64 {
+    pub(crate) fn count(&self) -> u64 {
         self.counts.iter().copied().map(u64::from).sum()
     }
 
@@ -80,12 +80,12 @@ impl Sketch {
     }
 
     /// The percentile beyond which lies one record in `one_in`, in microseconds, if enough do.
-    pub fn beyond_us(&self, one_in: u64) -> Option<f64> {
+    pub(crate) fn beyond_us(&self, one_in: u64) -> Option<f64> {
         self.estimate_us(one_in).filter(|_| self.count() >= BEYOND_MIN * one_in)
     }
 
     /// The same, however few records there are.
-    pub fn estimate_us(&self, one_in: u64) -> Option<f64> {
+    pub(crate) fn estimate_us(&self, one_in: u64) -> Option<f64> {
         let (count, mut seen) = (self.count(), 0);
         let reaches = |bucket: &(f64, u64)| {
             seen += bucket.1;
@@ -94,16 +94,16 @@ impl Sketch {
         self.buckets().find(reaches).map(|it| it.0)
     }
 
-    pub fn min_us(&self) -> Option<f64> {
+    pub(crate) fn min_us(&self) -> Option<f64> {
         self.buckets().next().map(|it| it.0)
     }
 
-    pub fn max_us(&self) -> Option<f64> {
+    pub(crate) fn max_us(&self) -> Option<f64> {
         self.buckets().last().map(|it| it.0)
     }
 
     /// As [`Distribution::rows`](crate::latency::Distribution::rows).
-    pub fn rows(&self, bounds_us: &[f64]) -> Vec<u64> {
+    pub(crate) fn rows(&self, bounds_us: &[f64]) -> Vec<u64> {
         let mut rows = vec![0; bounds_us.len()];
         for (us, count) in self.buckets() {
             let row = bounds_us.partition_point(|bound| *bound <= us).saturating_sub(1);

@@ -18,24 +18,24 @@ const OFF_SHARE: f64 = 0.01;
 const OFF_US: f64 = 20.0;
 
 /// Every wait by a server's own clock, in microseconds, ascending.
-pub struct Truth(Vec<f64>);
+pub(crate) struct Truth(Vec<f64>);
 
 impl Truth {
     /// Of `waits`, in any order.
-    pub fn of(waits: impl Iterator<Item = Duration>) -> Self {
+    pub(crate) fn of(waits: impl Iterator<Item = Duration>) -> Self {
         let mut waits: Vec<f64> = waits.map(microseconds).collect();
         waits.sort_by(f64::total_cmp);
         Self(waits)
     }
 
     /// Of a load in virtual time.
-    pub fn of_ways(ways: &[Way]) -> Self {
+    pub(crate) fn of_ways(ways: &[Way]) -> Self {
         Self::of(ways.iter().map(|way| way.acknowledged - way.due))
     }
 
     /// The count, and each percentile up to that beyond which lies one record in `one_in`, as a
     /// line of text and whether it is near enough.
-    pub fn compare(&self, reported: &Latency, one_in: usize) -> Vec<(String, bool)> {
+    pub(crate) fn compare(&self, reported: &Latency, one_in: usize) -> Vec<(String, bool)> {
         let count = self.0.len();
         let figures = [
             ("p50", 2, reported.p50),
@@ -81,7 +81,7 @@ impl Server {
 }
 
 /// The way of each record of a run at 10,000 records/s.
-pub fn virtual_load() -> Vec<Way> {
+pub(crate) fn virtual_load() -> Vec<Way> {
     let shape = Shape::Poisson { rate: 10_000.0, seed: 3 };
     let arrivals = Arrivals { end: MS * 20_000, producers: 1, shape };
     let mut server = Server { random: Random::new(5), free: Duration::ZERO };
@@ -100,7 +100,7 @@ pub fn virtual_load() -> Vec<Way> {
 }
 
 /// What would be published of these records.
-pub fn published(ways: impl IntoIterator<Item = Way>) -> Latency {
+pub(crate) fn published(ways: impl IntoIterator<Item = Way>) -> Latency {
     let mut times = Times::default();
     ways.into_iter().for_each(|way| times.record(&way));
     times.ack.published()

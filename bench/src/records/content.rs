@@ -10,7 +10,7 @@ const WORDS: [&str; 16] = [
 ];
 
 /// Appends a value of exactly `length` bytes.
-pub fn append(
+pub(crate) fn append(
     content: Content,
     random_ratio: f64,
     length: usize,

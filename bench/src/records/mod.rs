@@ -11,7 +11,7 @@ mod source_topic;
 
 use std::sync::Arc;
 
-use millrace_net::client::error::Result;
+use millrace_client::error::Result;
 
 use crate::{
     payload::{MIN_BYTES, STAMP_HEADER, Stamp},
@@ -68,11 +68,15 @@ impl Recipe {
 
 /// The records of the latest loads, which the next ones probably need again.
 #[derive(Default)]
-pub struct Cache(Vec<(Recipe, Arc<Records>)>);
+pub(crate) struct Cache(Vec<(Recipe, Arc<Records>)>);
 
 impl Cache {
     /// The records of `scenario`, whose values are `samples` if it has a file or a topic.
-    pub fn records(&mut self, scenario: &Scenario, samples: &[Vec<u8>]) -> Result<Arc<Records>> {
+    pub(crate) fn records(
+        &mut self,
+        scenario: &Scenario,
+        samples: &[Vec<u8>],
+    ) -> Result<Arc<Records>> {
         let recipe = Recipe::of(scenario)?;
         first_broken(&[(
             recipe.sizes.is_some() || !samples.is_empty(),
@@ -92,7 +96,7 @@ impl Cache {
 
 /// The values, keys and headers of a load.
 #[derive(Debug)]
-pub struct Records {
+pub(crate) struct Records {
     bytes: Vec<u8>,
     /// Where each value starts, and where the last one ends.
     starts: Vec<usize>,
@@ -134,25 +138,25 @@ impl Records {
     }
 
     /// The value of a record, before it gets its stamp.
-    pub fn value(&self, stamp: Stamp) -> &[u8] {
+    pub(crate) fn value(&self, stamp: Stamp) -> &[u8] {
         let at = place(stamp, self.starts.len() - 1);
         &self.bytes[self.starts[at]..self.starts[at + 1]]
     }
 
     /// The key of a record, if records have keys.
-    pub fn key(&self, stamp: Stamp) -> Option<u64> {
+    pub(crate) fn key(&self, stamp: Stamp) -> Option<u64> {
         match self.skewed_keys.len() {
             0 => stamp.key(self.keys),
             count => Some(self.skewed_keys[place(stamp, count)]),
         }
     }
 
-    pub fn has_stamp_header(&self) -> bool {
+    pub(crate) fn has_stamp_header(&self) -> bool {
         self.has_stamp_header
     }
 
     /// The values, the skewed keys and the headers, as `bench/drivers/README.md` describes them.
-    pub fn for_drivers(&self) -> Vec<u8> {
+    pub(crate) fn for_drivers(&self) -> Vec<u8> {
         let mut out = Vec::with_capacity(self.bytes.len() + 8 * self.starts.len());
         let mut list = |items: Vec<&[u8]>| {
             out.extend((items.len() as u64).to_be_bytes());
@@ -193,10 +197,10 @@ fn skewed_keys(keys: u64, skew: f64, random: &mut Random) -> Vec<u64> {
 }
 
 /// A header's name and value.
-pub type Header<'h> = (&'h [u8], Option<&'h [u8]>);
+pub(crate) type Header<'h> = (&'h [u8], Option<&'h [u8]>);
 
 /// Makes the records of one native producer.
-pub struct Stamper {
+pub(crate) struct Stamper {
     records: Arc<Records>,
     run: u32,
     stamp: [u8; MIN_BYTES],
@@ -205,12 +209,12 @@ pub struct Stamper {
 }
 
 impl Stamper {
-    pub fn new(records: Arc<Records>, run: u32) -> Self {
+    pub(crate) fn new(records: Arc<Records>, run: u32) -> Self {
         Self { records, run, stamp: [0; MIN_BYTES], key: None, value: Vec::new() }
     }
 
     /// The key, the value and the headers of the record that `stamp` describes.
-    pub fn record(&mut self, stamp: Stamp) -> (Option<&[u8]>, &[u8], Vec<Header<'_>>) {
+    pub(crate) fn record(&mut self, stamp: Stamp) -> (Option<&[u8]>, &[u8], Vec<Header<'_>>) {
         (self.stamp, self.key) =
             (stamp.encode(self.run), self.records.key(stamp).map(u64::to_be_bytes));
         let given = self.records.headers.iter();
@@ -230,7 +234,7 @@ impl Stamper {
 }
 
 /// Appends `length` random capital letters.
-pub fn append_letters(length: usize, random: &mut Random, out: &mut Vec<u8>) {
+pub(crate) fn append_letters(length: usize, random: &mut Random, out: &mut Vec<u8>) {
     content::append(Content::Letters, 1.0, length, random, out);
 }
 

@@ -4,8 +4,8 @@
 
 use std::{collections::BTreeMap, path::Path, sync::Arc};
 
-use millrace_engine::text::{escape_controls, has_extension};
-use millrace_net::client::error::{ClientError, Result};
+use millrace_base::text::{escape_controls, has_extension};
+use millrace_client::error::{ClientError, Result};
 use serde::de::IgnoredAny;
 
 use super::source_topic::{self, Shape};

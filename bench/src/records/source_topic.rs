@@ -7,7 +7,7 @@ use std::{
     sync::Arc,
 };
 
-use millrace_net::client::{
+use millrace_client::{
     config::IsolationLevel,
     error::{ClientError, Result},
     murmur2::murmur2,
@@ -23,18 +23,18 @@ const BYTES_MAX: usize = 8 << 20;
 
 /// What decides how the records of a topic form batches.
 #[derive(Clone, Copy, Debug)]
-pub struct Shape {
-    pub partitions: usize,
-    pub replicas: usize,
+pub(crate) struct Shape {
+    pub(crate) partitions: usize,
+    pub(crate) replicas: usize,
     /// An estimate of the keys in recent use; 0 if most records have none.
-    pub keys: u64,
-    pub key_skew: f64,
+    pub(crate) keys: u64,
+    pub(crate) key_skew: f64,
     /// How many idempotent producers wrote the sample.
-    pub producers: usize,
+    pub(crate) producers: usize,
 }
 
 /// Reads the newest values. The topic is at `servers`, unless it has an address.
-pub fn read(scenario: &Scenario, servers: &str) -> Result<(Vec<Vec<u8>>, Shape)> {
+pub(crate) fn read(scenario: &Scenario, servers: &str) -> Result<(Vec<Vec<u8>>, Shape)> {
     let (name, servers) =
         scenario.payload_topic.split_once('@').unwrap_or((&scenario.payload_topic, servers));
     let mut admin = security::admin(servers, &scenario.consumer_security().build()?)?;

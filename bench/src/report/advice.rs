@@ -23,15 +23,15 @@ const PRICE: &str = "The price of acks=all";
 const BUFFER: &str = "buffer.memory";
 
 /// A recommendation with its confirming point.
-pub struct Winner<'w, 'r> {
-    pub series: &'w Series<'r>,
-    pub advice: &'r Advice,
-    pub best: &'r Recommendation,
-    pub point: &'r TargetResult,
+pub(crate) struct Winner<'w, 'r> {
+    pub(crate) series: &'w Series<'r>,
+    pub(crate) advice: &'r Advice,
+    pub(crate) best: &'r Recommendation,
+    pub(crate) point: &'r TargetResult,
 }
 
 /// Those of all targets, the safest `acks` of each first.
-pub fn winners<'w, 'r>(all: &'w [Series<'r>]) -> Vec<Winner<'w, 'r>> {
+pub(crate) fn winners<'w, 'r>(all: &'w [Series<'r>]) -> Vec<Winner<'w, 'r>> {
     let mut winners = Vec::new();
     for series in all {
         let run = series.view.run;
@@ -57,7 +57,7 @@ fn verdict(fit: Fit, point: &TargetResult) -> &'static str {
 }
 
 /// The question, as the title of a report.
-pub fn question(advice: &Advice) -> String {
+pub(crate) fn question(advice: &Advice) -> String {
     let limit = units::duration(advice.question.max_latency_ms * 1e3);
     format!("Which producer settings keep p{} under {limit}?", advice.question.percentile)
 }
@@ -72,7 +72,7 @@ fn goal(advice: &Advice) -> (&'static str, &'static str) {
 }
 
 /// How the winners were chosen.
-pub fn rule(advice: &Advice) -> String {
+pub(crate) fn rule(advice: &Advice) -> String {
     let (goal, _) = goal(advice);
     let present = match advice.client {
         Some(_) => " The present settings stay unless others are better by a tenth.",
@@ -87,12 +87,12 @@ pub fn rule(advice: &Advice) -> String {
 }
 
 impl<'r> Winner<'_, 'r> {
-    pub fn settings(&self) -> Settings {
+    pub(crate) fn settings(&self) -> Settings {
         sweep::parsed(&self.best.settings)
     }
 
     /// The recommended settings other than `acks`.
-    pub fn choices(&self) -> String {
+    pub(crate) fn choices(&self) -> String {
         let mut choices = sweep::without(&self.settings(), &[ACKS]);
         let buffer = |it: &'r TargetResult| it.client.get(BUFFER);
         let present = self.present().and_then(buffer);
@@ -124,19 +124,19 @@ impl<'r> Winner<'_, 'r> {
         }
     }
 
-    pub fn view(&self) -> TargetView<'r> {
+    pub(crate) fn view(&self) -> TargetView<'r> {
         self.series
             .view_of(format!("{} acks={}", self.series.view.name, self.best.acks), self.point)
     }
 
-    pub fn fit(&self) -> &'static str {
+    pub(crate) fn fit(&self) -> &'static str {
         if self.best.fit != Fit::Misses && self.best.unconfirmed_reason.is_some() {
             return "not confirmed";
         }
         verdict(self.best.fit, self.point)
     }
 
-    pub fn latency(&self) -> String {
+    pub(crate) fn latency(&self) -> String {
         units::duration(latency_us(self.point).median)
     }
 
@@ -159,7 +159,7 @@ impl<'r> Winner<'_, 'r> {
     }
 
     /// The answer for its target and its `acks`, as the text before, in and after its emphasis.
-    pub fn claim(&self) -> [String; 3] {
+    pub(crate) fn claim(&self) -> [String; 3] {
         let (name, best) = (&self.series.view.name, self.best);
         let client = self.advice.client.as_deref().map(|it| format!("{} and ", client_name(it)));
         let start = format!("On {name} with {}acks={}", client.unwrap_or_default(), best.acks);
@@ -208,7 +208,7 @@ impl<'r> Winner<'_, 'r> {
     }
 
     /// Sentences on what the settings do on its target, each with its subject.
-    pub fn findings(&self) -> Vec<(&'static str, String)> {
+    pub(crate) fn findings(&self) -> Vec<(&'static str, String)> {
         let price = self.price().sentence().map(|it| (PRICE, it));
         price.into_iter().chain(self.effects()).collect()
     }
@@ -390,7 +390,7 @@ fn term((name, value): (&str, String)) -> Element {
 
 /// For each target: the answer, the price of `acks`, the findings, and the settings for weaker
 /// `acks`.
-pub fn answers(winners: &[Winner<'_, '_>]) -> Vec<Element> {
+pub(crate) fn answers(winners: &[Winner<'_, '_>]) -> Vec<Element> {
     let targets = winners.chunk_by(|one, next| std::ptr::eq(one.series, next.series));
     targets.map(|own| answer(&own[0], &own[1..])).collect()
 }
@@ -449,7 +449,7 @@ fn replication(point: &TargetResult) -> String {
 }
 
 /// The recommendations as a table, with the titles first.
-pub fn rows(winners: &[Winner<'_, '_>]) -> Vec<Vec<String>> {
+pub(crate) fn rows(winners: &[Winner<'_, '_>]) -> Vec<Vec<String>> {
     let row = |it: &Winner<'_, '_>| {
         let settings = it.settings();
         let mut cells = vec![it.view().name, it.fit().to_owned()];

@@ -13,7 +13,7 @@ use crate::{
 };
 
 /// What was measured, whether it counts, and what came out, in a sentence.
-pub fn heading(runs: &[&RunResult], views: &[TargetView<'_>]) -> Element {
+pub(crate) fn heading(runs: &[&RunResult], views: &[TargetView<'_>]) -> Element {
     let first = runs[0];
     let mut loads: Vec<&str> = runs.iter().map(|run| run.manifest.load.as_str()).collect();
     loads.dedup();
@@ -69,7 +69,7 @@ pub fn heading(runs: &[&RunResult], views: &[TargetView<'_>]) -> Element {
 }
 
 /// The brokers and the replicas of the targets, with their names if they differ.
-pub fn clusters(runs: &[&RunResult]) -> Option<String> {
+pub(crate) fn clusters(runs: &[&RunResult]) -> Option<String> {
     let mut all: Vec<(&str, String)> = Vec::new();
     for target in runs.iter().flat_map(|run| &run.targets) {
         let brokers = target.broker.get("brokers")?;
@@ -93,7 +93,7 @@ pub fn clusters(runs: &[&RunResult]) -> Option<String> {
 const MISSES_SHOWN: usize = 6;
 
 /// The name of the scenario, or else what the run is about.
-pub fn title(run: &RunResult) -> String {
+pub(crate) fn title(run: &RunResult) -> String {
     if let Some(advice) = &run.advice {
         return advice::question(advice);
     }
@@ -144,7 +144,7 @@ fn warning(claim: &str, reason: &str) -> Element {
 }
 
 /// The figures of one target that people ask for first.
-pub fn card(view: &TargetView<'_>) -> Element {
+pub(crate) fn card(view: &TargetView<'_>) -> Element {
     let target = view.target;
     let invalid = view.invalid();
     let class = if invalid.is_some() { " invalid" } else { "" };

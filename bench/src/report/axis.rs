@@ -9,20 +9,20 @@ const TIME_STEPS_S: [f64; 13] =
 
 /// A line with numbers on it.
 #[derive(Clone, Debug)]
-pub struct Axis {
+pub(crate) struct Axis {
     is_log: bool,
     low: f64,
     high: f64,
     from_px: f64,
     to_px: f64,
     /// Figures that get a mark, ascending.
-    pub ticks: Vec<f64>,
+    pub(crate) ticks: Vec<f64>,
 }
 
 impl Axis {
     /// A logarithmic one from the round number below the least of `values` to the one above the
     /// largest, with marks at least `gap_px` apart. Values that have no logarithm are left out.
-    pub fn log(values: impl IntoIterator<Item = f64>, px: (f64, f64), gap_px: f64) -> Self {
+    pub(crate) fn log(values: impl IntoIterator<Item = f64>, px: (f64, f64), gap_px: f64) -> Self {
         let seen = values.into_iter().filter(|it| it.is_finite() && *it > 0.0);
         let range = seen.fold(None, |range, it| {
             let (low, high): (f64, f64) = range.unwrap_or((it, it));
@@ -39,7 +39,7 @@ impl Axis {
     }
 
     /// A linear one from 0 to a round number above `largest`, with marks at least `gap_px` apart.
-    pub fn from_zero(largest: f64, px: (f64, f64), gap_px: f64) -> Self {
+    pub(crate) fn from_zero(largest: f64, px: (f64, f64), gap_px: f64) -> Self {
         let largest = if largest.is_finite() && largest > 0.0 { largest } else { 1.0 };
         let room = ((px.1 - px.0).abs() / gap_px).floor().max(1.0);
         let step = round_above(largest / room);
@@ -49,7 +49,7 @@ impl Axis {
     }
 
     /// One of time from 0 to exactly `seconds`.
-    pub fn time(seconds: f64, px: (f64, f64), gap_px: f64) -> Self {
+    pub(crate) fn time(seconds: f64, px: (f64, f64), gap_px: f64) -> Self {
         let high = seconds.max(1.0);
         let least = high * gap_px / (px.1 - px.0).abs();
         let longest = TIME_STEPS_S[TIME_STEPS_S.len() - 1];
@@ -59,7 +59,7 @@ impl Axis {
     }
 
     /// Where `value` is; what lies beyond an end is at that end.
-    pub fn place(&self, value: f64) -> f64 {
+    pub(crate) fn place(&self, value: f64) -> f64 {
         let share = if self.is_log {
             (value.max(self.low) / self.low).log10() / (self.high / self.low).log10()
         } else {
@@ -70,7 +70,7 @@ impl Axis {
 }
 
 /// A moment on an axis of time, as `20 s`, or `5 min` where all marks are whole minutes.
-pub fn moment(axis: &Axis, second: f64) -> String {
+pub(crate) fn moment(axis: &Axis, second: f64) -> String {
     let in_minutes = axis.ticks.get(1).is_some_and(|step| *step >= 60.0);
     let (value, unit) = if in_minutes { (second / 60.0, "min") } else { (second, "s") };
     format!("{value}\u{a0}{unit}")

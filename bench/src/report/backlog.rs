@@ -10,7 +10,7 @@ use crate::{
 };
 
 /// Whether there are targets, and all of them read a backlog.
-pub fn is_all(views: &[TargetView<'_>]) -> bool {
+pub(crate) fn is_all(views: &[TargetView<'_>]) -> bool {
     !views.is_empty() && views.iter().all(|it| it.target.has_backlog())
 }
 
@@ -35,29 +35,29 @@ fn text(figure: BacklogFigure, value: Option<f64>) -> String {
 }
 
 /// The median of a figure, with its unit.
-pub fn median(target: &TargetResult, figure: BacklogFigure) -> String {
+pub(crate) fn median(target: &TargetResult, figure: BacklogFigure) -> String {
     text(figure, target.backlog_median(figure))
 }
 
 /// The value of a figure in the repetition at index `at`.
-pub fn value(target: &TargetResult, figure: BacklogFigure, at: usize) -> Option<f64> {
+pub(crate) fn value(target: &TargetResult, figure: BacklogFigure, at: usize) -> Option<f64> {
     target.backlog_reads(figure).get(at).copied().flatten()
 }
 
 /// The number of repetitions of a target that read a backlog, and 0 for any other.
-pub fn repetitions(target: &TargetResult) -> usize {
+pub(crate) fn repetitions(target: &TargetResult) -> usize {
     if target.has_backlog() { target.backlog_reads(BacklogFigure::BytesPerS).len() } else { 0 }
 }
 
 /// The figures that `value_of` knows, for a terminal.
-pub fn phrase(value_of: impl Fn(BacklogFigure) -> Option<f64>) -> String {
+pub(crate) fn phrase(value_of: impl Fn(BacklogFigure) -> Option<f64>) -> String {
     let known =
         |figure| Some(format!("{} {}", title(figure), text(figure, Some(value_of(figure)?))));
     BacklogFigure::ALL.into_iter().filter_map(known).collect::<Vec<_>>().join(", ")
 }
 
 /// One line for each repetition, if there are several.
-pub fn lines(view: &TargetView<'_>) -> Vec<String> {
+pub(crate) fn lines(view: &TargetView<'_>) -> Vec<String> {
     let count = repetitions(view.target);
     let line = |at| {
         let figures = phrase(|figure| value(view.target, figure, at));
@@ -67,7 +67,7 @@ pub fn lines(view: &TargetView<'_>) -> Vec<String> {
 }
 
 /// The headline: the median rate of each valid target.
-pub fn claim(views: &[TargetView<'_>]) -> Option<Element> {
+pub(crate) fn claim(views: &[TargetView<'_>]) -> Option<Element> {
     let valid: Vec<_> = views.iter().filter(|it| it.invalid().is_none()).collect();
     let mut claim = element("p").with("class", "claim");
     for (at, view) in valid.iter().enumerate() {
@@ -84,7 +84,7 @@ pub fn claim(views: &[TargetView<'_>]) -> Option<Element> {
 }
 
 /// The medians other than the rate, for a target's card.
-pub fn facts(target: &TargetResult) -> Vec<(&'static str, String)> {
+pub(crate) fn facts(target: &TargetResult) -> Vec<(&'static str, String)> {
     let others = BacklogFigure::ALL.into_iter().filter(|it| *it != BacklogFigure::BytesPerS);
     let mut facts: Vec<_> = others.map(|it| (title(it), median(target, it))).collect();
     facts.push(("records lost", units::checked(target.checked(target.delivery.lost))));
@@ -92,7 +92,7 @@ pub fn facts(target: &TargetResult) -> Vec<(&'static str, String)> {
 }
 
 /// A table of a target's repetitions and their medians.
-pub fn table(view: &TargetView<'_>) -> Element {
+pub(crate) fn table(view: &TargetView<'_>) -> Element {
     let column = |name: String| element("th").with("scope", "col").text(name);
     let head = element("tr")
         .child(column(view.label()).with("class", view.tint))

@@ -103,13 +103,13 @@ fn busy(target: &TargetResult) -> Option<String> {
 }
 
 /// Whether all loads of `runs` had shaped batches.
-pub fn is_all(runs: &[&RunResult]) -> bool {
+pub(crate) fn is_all(runs: &[&RunResult]) -> bool {
     runs.iter()
         .all(|run| !run.targets.is_empty() && run.targets.iter().all(|it| it.capacity.is_some()))
 }
 
 /// One table of all points, with the titles first.
-pub fn rows(views: &[TargetView<'_>]) -> Vec<Vec<String>> {
+pub(crate) fn rows(views: &[TargetView<'_>]) -> Vec<Vec<String>> {
     let columns = columns(views);
     let row = |view: &TargetView<'_>| {
         [view.label()].into_iter().chain(columns.iter().map(|it| it.1(view.target))).collect()
@@ -120,7 +120,7 @@ pub fn rows(views: &[TargetView<'_>]) -> Vec<Vec<String>> {
 }
 
 /// A section for each load, in which the targets stand below one another.
-pub fn sections(all: &[Series<'_>]) -> Element {
+pub(crate) fn sections(all: &[Series<'_>]) -> Element {
     let mut rest = Vec::from_iter(all.iter().flat_map(|series| {
         series.points.iter().map(|it| series.view_of(series.view.name.clone(), it))
     }));

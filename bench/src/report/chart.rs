@@ -14,24 +14,24 @@ use super::{
 
 /// A drawing's room in pixels: its size, and the margins for the numbers.
 #[derive(Clone, Copy, Debug)]
-pub struct Frame {
+pub(crate) struct Frame {
     /// From edge to edge.
-    pub width: f64,
+    pub(crate) width: f64,
     /// From edge to edge.
-    pub height: f64,
+    pub(crate) height: f64,
     /// Left of the grid.
-    pub left: f64,
+    pub(crate) left: f64,
     /// Right of it.
-    pub right: f64,
+    pub(crate) right: f64,
     /// Above it.
-    pub top: f64,
+    pub(crate) top: f64,
     /// Below it.
-    pub bottom: f64,
+    pub(crate) bottom: f64,
 }
 
 /// Which of the two drawings it is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Size {
+pub(crate) enum Size {
     /// Across a page.
     Wide,
     /// Across a phone, or half a page.
@@ -40,7 +40,7 @@ pub enum Size {
 
 impl Size {
     /// Pixels from edge to edge.
-    pub fn width(self) -> f64 {
+    pub(crate) fn width(self) -> f64 {
         match self {
             Self::Wide => 880.0,
             Self::Narrow => 390.0,
@@ -50,17 +50,17 @@ impl Size {
 
 impl Frame {
     /// Pixels of the grid's left and right edge.
-    pub fn across(&self) -> (f64, f64) {
+    pub(crate) fn across(&self) -> (f64, f64) {
         (self.left, self.width - self.right)
     }
 
     /// Pixels of the grid's lower and upper edge.
-    pub fn upwards(&self) -> (f64, f64) {
+    pub(crate) fn upwards(&self) -> (f64, f64) {
         (self.height - self.bottom, self.top)
     }
 
     /// The drawing itself, still empty; `described` is for who cannot see it.
-    pub fn drawing(&self, described: &str) -> Element {
+    pub(crate) fn drawing(&self, described: &str) -> Element {
         element("svg")
             .with("viewBox", format!("0 0 {} {}", self.width, self.height))
             .with("role", "img")
@@ -68,7 +68,7 @@ impl Frame {
     }
 
     /// A line across the grid for each mark of a vertical axis, with its number on the left.
-    pub fn rows(&self, axis: &Axis, format: impl Fn(f64) -> String) -> Element {
+    pub(crate) fn rows(&self, axis: &Axis, format: impl Fn(f64) -> String) -> Element {
         let (from, to) = self.across();
         let row = |tick: &f64| {
             let y = axis.place(*tick);
@@ -79,7 +79,7 @@ impl Frame {
     }
 
     /// A mark below the grid for each of a horizontal axis of time, with its number.
-    pub fn moments(&self, axis: &Axis) -> Element {
+    pub(crate) fn moments(&self, axis: &Axis) -> Element {
         let (bottom, _) = self.upwards();
         let mark = |tick: &f64| {
             let x = axis.place(*tick);
@@ -91,19 +91,22 @@ impl Frame {
 }
 
 /// A straight line.
-pub fn line(class: &'static str, from: (f64, f64), to: (f64, f64)) -> Element {
+pub(crate) fn line(class: &'static str, from: (f64, f64), to: (f64, f64)) -> Element {
     let line = element("line").with("class", class).at("x1", from.0).at("y1", from.1);
     line.at("x2", to.0).at("y2", to.1)
 }
 
 /// A filled rectangle.
-pub fn bar(class: &'static str, corner: (f64, f64), width: f64, height: f64) -> Element {
+pub(crate) fn bar(class: &'static str, corner: (f64, f64), width: f64, height: f64) -> Element {
     let bar = element("rect").with("class", class).at("x", corner.0).at("y", corner.1);
     bar.at("width", width).at("height", height)
 }
 
 /// A line through points; where one is missing it is broken.
-pub fn trace(class: &'static str, points: impl IntoIterator<Item = Option<(f64, f64)>>) -> Element {
+pub(crate) fn trace(
+    class: &'static str,
+    points: impl IntoIterator<Item = Option<(f64, f64)>>,
+) -> Element {
     let (mut path, mut is_drawing) = (String::new(), false);
     for point in points {
         if let Some((x, y)) = point {
@@ -116,7 +119,7 @@ pub fn trace(class: &'static str, points: impl IntoIterator<Item = Option<(f64, 
 }
 
 /// A drawing across the page, and another one in its place on a phone.
-pub fn figure(key: Option<Key>, draw: impl Fn(Size) -> Element) -> Element {
+pub(crate) fn figure(key: Option<Key>, draw: impl Fn(Size) -> Element) -> Element {
     let wide = draw(Size::Wide);
     let link =
         export::link(&wide, key.as_ref().filter(|it| !it.is_narrow).unwrap_or(&Key::default()));
@@ -128,7 +131,7 @@ pub fn figure(key: Option<Key>, draw: impl Fn(Size) -> Element) -> Element {
 }
 
 /// A drawing that takes a part of the page's width, under its title and a line on how to read it.
-pub fn half(title: &str, note: &str, key: Key, drawing: Element) -> Element {
+pub(crate) fn half(title: &str, note: &str, key: Key, drawing: Element) -> Element {
     let title = (!title.is_empty()).then(|| element("h3").text(title));
     let note = (!note.is_empty()).then(|| element("p").text(note));
     let caption = element("figcaption").children(title).children(note).child(key.html());
@@ -137,14 +140,14 @@ pub fn half(title: &str, note: &str, key: Key, drawing: Element) -> Element {
 }
 
 /// A part of the page under its title, with a note unless that is empty.
-pub fn section(title: &str, note: &str) -> Element {
+pub(crate) fn section(title: &str, note: &str) -> Element {
     let section = element("section").child(element("h2").text(title));
     if note.is_empty() { section } else { section.child(element("p").text(note)) }
 }
 
 /// A table that scrolls on a phone. The first row has the titles, and each row starts with its
 /// name.
-pub fn table(rows: &[Vec<String>]) -> Element {
+pub(crate) fn table(rows: &[Vec<String>]) -> Element {
     let Some((titles, rows)) = rows.split_first() else { return element("div") };
     let head =
         element("tr").children(titles.iter().map(|it| element("th").with("scope", "col").text(it)));

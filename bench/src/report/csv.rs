@@ -2,7 +2,7 @@
 //! and `_` between its levels. What is missing is empty, and no text can become a formula.
 
 use csv::{Terminator, WriterBuilder};
-use millrace_engine::text::csv_cell;
+use millrace_base::text::csv_cell;
 
 use super::{backlog, faults::gap_us, sweep, target_view::TargetView};
 use crate::result::{BacklogFigure, FaultResult, Latency, RunResult, TargetResult, hand_back_name};

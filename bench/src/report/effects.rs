@@ -21,7 +21,7 @@ const LETTER_PX: f64 = 7.8;
 const FIGURE_PX: f64 = 15.0;
 
 /// A figure to draw against each setting.
-pub struct Measure {
+pub(crate) struct Measure {
     title: String,
     phase: Option<Phase>,
     of: fn(&TargetResult) -> Spread,
@@ -31,17 +31,17 @@ pub struct Measure {
 }
 
 impl Measure {
-    pub fn latency(percentile: f64, phase: Option<Phase>, limit: Option<f64>) -> Self {
+    pub(crate) fn latency(percentile: f64, phase: Option<Phase>, limit: Option<f64>) -> Self {
         let title = format!("p{percentile} latency");
         Self { title, phase, of: latency_us, format: units::duration, limit, is_latency: true }
     }
 
-    pub fn cpu(phase: Option<Phase>) -> Self {
+    pub(crate) fn cpu(phase: Option<Phase>) -> Self {
         let title = "CPU per record".to_owned();
         Self { title, phase, of: cpu_us, format: units::duration, limit: None, is_latency: false }
     }
 
-    pub fn throughput(phase: Option<Phase>) -> Self {
+    pub(crate) fn throughput(phase: Option<Phase>) -> Self {
         Self {
             title: "Maximum records/s".to_owned(),
             of: records_per_s,
@@ -52,14 +52,14 @@ impl Measure {
 }
 
 /// `base` with another value of the setting `name`.
-pub fn changed(base: &[(String, String)], name: &str, value: &str) -> Settings {
+pub(crate) fn changed(base: &[(String, String)], name: &str, value: &str) -> Settings {
     let own =
         |it: &(String, String)| (it.0.clone(), if it.0 == name { value } else { &it.1 }.to_owned());
     base.iter().map(own).collect()
 }
 
 /// A row of charts for each setting that varies, in which the others are as in `base`.
-pub fn rows(all: &[Series<'_>], base: &Settings, measures: &[Measure]) -> Vec<Element> {
+pub(crate) fn rows(all: &[Series<'_>], base: &Settings, measures: &[Measure]) -> Vec<Element> {
     let points = || all.iter().flat_map(|it| it.points.iter().copied());
     let measures: Vec<_> =
         measures.iter().filter(|it| points().any(|point| point.phase == it.phase)).collect();

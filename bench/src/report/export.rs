@@ -17,14 +17,14 @@ const STYLE: &str = include_str!("export.css");
 const MARGIN_PX: f64 = 16.0;
 
 /// A name for the file of the chart `title`.
-pub fn file_name(title: &str) -> String {
+pub(crate) fn file_name(title: &str) -> String {
     let words = title.split(|it: char| !it.is_ascii_alphanumeric()).filter(|it| !it.is_empty());
     let name: String = words.collect::<Vec<_>>().join("-").chars().take(100).collect();
     name.to_ascii_lowercase() + ".svg"
 }
 
 /// The link that saves `drawing`.
-pub fn link(drawing: &Element, key: &Key) -> Element {
+pub(crate) fn link(drawing: &Element, key: &Key) -> Element {
     let title = drawing.attribute("aria-label").unwrap_or_default();
     let file = file(&title, drawing, key);
     let mut address = String::from("data:image/svg+xml,");

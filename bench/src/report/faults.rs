@@ -42,12 +42,12 @@ const COLUMNS: [&str; 9] = [
 ];
 
 /// Whether any target had a fault.
-pub fn are_present(views: &[TargetView<'_>]) -> bool {
+pub(crate) fn are_present(views: &[TargetView<'_>]) -> bool {
     views.iter().any(|it| !it.target.faults.is_empty())
 }
 
 /// The longest gap in microseconds for each kind of fault that `target` had.
-pub fn longest_gaps(target: &TargetResult) -> Vec<(FaultKind, Option<f64>)> {
+pub(crate) fn longest_gaps(target: &TargetResult) -> Vec<(FaultKind, Option<f64>)> {
     let longest = |kind: FaultKind| {
         let mut faults = target.faults.iter().filter(|it| it.kind == kind).peekable();
         faults.peek()?;
@@ -57,12 +57,12 @@ pub fn longest_gaps(target: &TargetResult) -> Vec<(FaultKind, Option<f64>)> {
 }
 
 /// The length of a fault's longest gap in microseconds.
-pub fn gap_us(fault: &FaultResult) -> Option<f64> {
+pub(crate) fn gap_us(fault: &FaultResult) -> Option<f64> {
     fault.longest_gap.map(|gap| gap.length_us)
 }
 
 /// The longest gap in microseconds at any hand-back of leadership.
-pub fn longest_hand_back_us(target: &TargetResult) -> Option<f64> {
+pub(crate) fn longest_hand_back_us(target: &TargetResult) -> Option<f64> {
     target.faults.iter().filter_map(|it| it.hand_back_gap_us).reduce(f64::max)
 }
 
@@ -82,7 +82,7 @@ fn sentence(mut claim: Element, start: &str, gaps: &[(&TargetView<'_>, f64)]) ->
 
 /// The headline: the longest gap of each valid target for the first kind of fault and for the
 /// hand-backs, and the check.
-pub fn claim(views: &[TargetView<'_>]) -> Option<Element> {
+pub(crate) fn claim(views: &[TargetView<'_>]) -> Option<Element> {
     let valid = || views.iter().filter(|it| it.invalid().is_none());
     let (kind, _) = *longest_gaps(valid().next()?.target).first()?;
     let gap = |view: &TargetView<'_>| longest_gaps(view.target).iter().find(|it| it.0 == kind)?.1;
@@ -103,7 +103,7 @@ pub fn claim(views: &[TargetView<'_>]) -> Option<Element> {
 }
 
 /// What else than the broker has lengthened the gaps of a target, a sentence each.
-pub fn caveats(view: &TargetView<'_>) -> Vec<String> {
+pub(crate) fn caveats(view: &TargetView<'_>) -> Vec<String> {
     let (target, name) = (view.target, &view.name);
     let timeout_ms = target.broker.get(SESSION_TIMEOUT).and_then(|it| it.parse::<f64>().ok());
     let sudden = target.faults.iter().filter(|it| it.kind != FaultKind::Restart);
@@ -121,7 +121,7 @@ pub fn caveats(view: &TargetView<'_>) -> Vec<String> {
 }
 
 /// One line for each fault of a target, for a terminal.
-pub fn lines(view: &TargetView<'_>) -> Vec<String> {
+pub(crate) fn lines(view: &TargetView<'_>) -> Vec<String> {
     let line = |fault: &FaultResult| {
         let FaultDelivery { acknowledged, lost, duplicated, reordered, failed, .. } =
             fault.delivery;
@@ -158,7 +158,7 @@ fn seconds(seconds: f64) -> String {
 }
 
 /// The legend and a timeline for each target, all on the same scales.
-pub fn timelines(views: &[TargetView<'_>]) -> Vec<Element> {
+pub(crate) fn timelines(views: &[TargetView<'_>]) -> Vec<Element> {
     let entry = |(class, text): (&str, &str)| {
         element("li").child(element("i").with("class", class)).text(text)
     };
@@ -264,7 +264,7 @@ fn caption_px(group: &[&FaultResult]) -> f64 {
 }
 
 /// A table of the faults of each target.
-pub fn tables(views: &[TargetView<'_>]) -> Element {
+pub(crate) fn tables(views: &[TargetView<'_>]) -> Element {
     let table = |view: &TargetView<'_>| {
         let column = |name: &str| element("th").with("scope", "col").text(name);
         let head = element("tr").child(column(&view.label())).children(COLUMNS.map(column));

@@ -103,7 +103,7 @@ fn estimate(target: &TargetResult, key: &str, format: fn(f64) -> String) -> Stri
 }
 
 /// Medians of repetitions with their intervals, where there were enough of them.
-pub fn estimates(views: &[TargetView<'_>]) -> Option<Element> {
+pub(crate) fn estimates(views: &[TargetView<'_>]) -> Option<Element> {
     let table = group("Median (95 % bootstrap interval)", &ESTIMATES, views);
     let are_known = views.iter().any(|it| !it.target.estimates.is_empty());
     are_known.then(|| element("div").with("class", "scroll estimates").child(table))
@@ -111,7 +111,7 @@ pub fn estimates(views: &[TargetView<'_>]) -> Option<Element> {
 
 /// A table for each kind of figure; they stand in two columns as long as the targets fit in half a
 /// page.
-pub fn tables(views: &[TargetView<'_>]) -> Element {
+pub(crate) fn tables(views: &[TargetView<'_>]) -> Element {
     let ack = latency("Ack latency", views, |it| Some(&it.ack_latency_us));
     let has_consumer = views.iter().any(|it| it.target.end_to_end_latency_us.is_some());
     let end_to_end = has_consumer
@@ -139,7 +139,7 @@ pub fn tables(views: &[TargetView<'_>]) -> Element {
 }
 
 /// The delivery check alone.
-pub fn delivery(views: &[TargetView<'_>]) -> Element {
+pub(crate) fn delivery(views: &[TargetView<'_>]) -> Element {
     element("div").with("class", "scroll").child(group("Records", &DELIVERY, views))
 }
 

@@ -7,10 +7,10 @@ use crate::{
 };
 
 /// Its name in drawings and in the summary.
-pub const NAME: &str = "fsync floor";
+pub(crate) const NAME: &str = "fsync floor";
 
 /// The curve of each run's floor, if it has one.
-pub fn curves<'r>(runs: &[&'r RunResult]) -> Vec<Curve<'r>> {
+pub(crate) fn curves<'r>(runs: &[&'r RunResult]) -> Vec<Curve<'r>> {
     let curve = |(number, run): (usize, &&'r RunResult)| {
         let latency = &run.fsync_floor.as_ref()?.latency_us;
         let name = if runs.len() > 1 { format!("{NAME} ({number})") } else { NAME.to_owned() };
@@ -20,14 +20,14 @@ pub fn curves<'r>(runs: &[&'r RunResult]) -> Vec<Curve<'r>> {
 }
 
 /// A target's p99 divided by the floor's. The floor is no reference for a target without fsync.
-pub fn ratio(view: &TargetView<'_>) -> Option<f64> {
+pub(crate) fn ratio(view: &TargetView<'_>) -> Option<f64> {
     let floor = view.run.fsync_floor.as_ref()?.latency_us.p99?;
     let flushes = view.target.durability.contains("flush.messages=1 ");
     Some(view.target.ack_latency_us.p99? / floor).filter(|ratio| flushes && ratio.is_finite())
 }
 
 /// What the floor is, with its figures.
-pub fn explanation(floor: &FsyncFloor) -> String {
+pub(crate) fn explanation(floor: &FsyncFloor) -> String {
     let duration = |value| units::or_missing(value, units::duration);
     format!(
         "The {NAME} (dashed) is a bare writer that makes the same bytes durable on the same \

@@ -26,7 +26,7 @@ const SHADES: [&str; 4] = ["g0", "g1", "g2", "g3"];
 
 /// What the cells show.
 #[derive(Clone, Copy)]
-pub enum Figure {
+pub(crate) enum Figure {
     /// The judged latency and the CPU time, with the limit in microseconds if there is one.
     Latency(Option<f64>),
     Throughput,
@@ -65,12 +65,12 @@ impl Figure {
 }
 
 /// The maps of some targets, all on one scale of colours.
-pub struct Maps<'m, 'r> {
-    pub all: &'m [Series<'r>],
-    pub phase: Option<Phase>,
-    pub figure: Figure,
+pub(crate) struct Maps<'m, 'r> {
+    pub(crate) all: &'m [Series<'r>],
+    pub(crate) phase: Option<Phase>,
+    pub(crate) figure: Figure,
     /// The points whose cells get a frame, each with the name of its target.
-    pub chosen: Vec<(String, Settings)>,
+    pub(crate) chosen: Vec<(String, Settings)>,
 }
 
 impl<'r> Maps<'_, 'r> {
@@ -80,7 +80,7 @@ impl<'r> Maps<'_, 'r> {
 
     /// One for each combination of the other settings, at most `most` for each target, with the
     /// targets side by side. `None` unless both settings were measured and one of them varies.
-    pub fn draw(&self, most: usize) -> Option<Element> {
+    pub(crate) fn draw(&self, most: usize) -> Option<Element> {
         let points: Vec<_> = self.all.iter().flat_map(|it| self.points(it)).collect();
         let axes = sweep::axes(points.iter().copied());
         let first = sweep::settings(points.first()?);

@@ -26,7 +26,7 @@ const LEVELS: [(&str, f64, &str); 5] = [
 const COLUMN_PX: f64 = 2.0;
 
 /// Draws the map of one target; `all` share the scale, so that their maps can be laid side by side.
-pub fn map(view: &TargetView<'_>, all: &[TargetView<'_>], size: Size) -> Element {
+pub(crate) fn map(view: &TargetView<'_>, all: &[TargetView<'_>], size: Size) -> Element {
     let map = &view.target.ack_heat_map;
     let height = if size == Size::Wide { 210.0 } else { 190.0 };
     let frame =
@@ -61,7 +61,7 @@ fn stalls(view: &TargetView<'_>, across: &Axis, up: &Axis) -> Element {
 }
 
 /// What the colours say.
-pub fn key() -> Element {
+pub(crate) fn key() -> Element {
     let intro = element("li").text("share of the records in each second");
     let entry = |(class, _, said): (&'static str, f64, &str)| {
         element("li").child(element("i").with("class", class)).text(said)

@@ -21,7 +21,7 @@ const MOST: f64 = 0.5;
 const BARS: usize = 100;
 
 /// A sentence if the host, and not the broker, explains the tail of `target`.
-pub fn blame(target: &TargetResult) -> Option<String> {
+pub(crate) fn blame(target: &TargetResult) -> Option<String> {
     let end_to_end = target.end_to_end_latency_us.as_ref().filter(|_| is_end_to_end(target));
     let (host, latency) = (target.host?, end_to_end.unwrap_or(&target.ack_latency_us));
     let causes = [
@@ -40,7 +40,7 @@ pub fn blame(target: &TargetResult) -> Option<String> {
 }
 
 /// What the timer saw during the loads of `target`, in full sentences.
-pub fn verdict(target: &TargetResult) -> Option<String> {
+pub(crate) fn verdict(target: &TargetResult) -> Option<String> {
     let host = target.host?;
     let which = if target.hosts.len() > 1 { "The worst host" } else { "The host" };
     let seen = match host.stalls {
@@ -59,7 +59,7 @@ pub fn verdict(target: &TargetResult) -> Option<String> {
 }
 
 /// The records and the latency of each partition, for targets with several.
-pub fn partitions(views: &[TargetView<'_>]) -> Vec<Element> {
+pub(crate) fn partitions(views: &[TargetView<'_>]) -> Vec<Element> {
     let charts = |view: &TargetView<'_>| {
         [
             bars(view, "Records by partition", |it| it.records as f64, units::short),

@@ -18,7 +18,7 @@ const USE: [&str; 7] =
     ["runs", "measured", "broker CPU", "client CPU", "host CPU", "stalls", "longest stall"];
 
 /// The section, if any of `runs` used other hosts.
-pub fn of(runs: &[&RunResult]) -> Option<Element> {
+pub(crate) fn of(runs: &[&RunResult]) -> Option<Element> {
     let mut tables = Vec::new();
     for (number, run) in (1..).zip(runs) {
         let title = |name: &str| match runs.len() {

@@ -14,7 +14,7 @@ use crate::{
 };
 
 /// The manifest of one run; `number` is given where there are several.
-pub fn of(run: &RunResult, number: Option<usize>, views: &[TargetView<'_>]) -> Element {
+pub(crate) fn of(run: &RunResult, number: Option<usize>, views: &[TargetView<'_>]) -> Element {
     let manifest = &run.manifest;
     let seed = manifest.seed.to_string();
     let mut facts = vec![("started", manifest.started_at.as_str()), ("seed", &seed)];

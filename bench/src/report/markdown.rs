@@ -1,6 +1,6 @@
 //! A result as Markdown, for a pull request or the summary of a CI job.
 
-use millrace_engine::text::escape_controls;
+use millrace_base::text::escape_controls;
 
 use super::{
     advice, answer, application, backlog, capacity, events, faults, host, points::Series, preheat,

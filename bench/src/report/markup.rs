@@ -5,14 +5,14 @@
 
 use std::fmt::{self, Display, Write};
 
-use millrace_engine::text::is_control;
+use millrace_base::text::is_control;
 
 /// Height of a line of text in a drawing.
-pub const LINE_PX: f64 = 16.0;
+pub(crate) const LINE_PX: f64 = 16.0;
 
 /// An element with what is in it.
 #[derive(Clone, Debug)]
-pub struct Element {
+pub(crate) struct Element {
     name: &'static str,
     attributes: String,
     inside: String,
@@ -21,13 +21,13 @@ pub struct Element {
 }
 
 /// An element of this name, still empty.
-pub fn element(name: &'static str) -> Element {
+pub(crate) fn element(name: &'static str) -> Element {
     Element { name, attributes: String::new(), inside: String::new(), charts: Vec::new() }
 }
 
 impl Element {
     /// Gives it an attribute.
-    pub fn with(mut self, name: &'static str, value: impl Display) -> Self {
+    pub(crate) fn with(mut self, name: &'static str, value: impl Display) -> Self {
         self.attributes.push(' ');
         self.attributes.push_str(name);
         self.attributes.push_str("=\"");
@@ -37,30 +37,30 @@ impl Element {
     }
 
     /// Gives it an attribute with a number of pixels.
-    pub fn at(self, name: &'static str, pixels: f64) -> Self {
+    pub(crate) fn at(self, name: &'static str, pixels: f64) -> Self {
         self.with(name, Pixels(pixels))
     }
 
     /// Appends text.
-    pub fn text(mut self, text: impl Display) -> Self {
+    pub(crate) fn text(mut self, text: impl Display) -> Self {
         append(&mut self.inside, text);
         self
     }
 
     /// Appends an element.
-    pub fn child(mut self, child: Self) -> Self {
+    pub(crate) fn child(mut self, child: Self) -> Self {
         child.append_to(&mut self.inside);
         self.charts.extend(child.charts);
         self
     }
 
     /// Appends elements.
-    pub fn children(self, children: impl IntoIterator<Item = Self>) -> Self {
+    pub(crate) fn children(self, children: impl IntoIterator<Item = Self>) -> Self {
         children.into_iter().fold(self, Self::child)
     }
 
     /// The value of an attribute, with its escapes undone.
-    pub fn attribute(&self, name: &str) -> Option<String> {
+    pub(crate) fn attribute(&self, name: &str) -> Option<String> {
         let (value, _) = self.attributes.split_once(&format!(" {name}=\""))?.1.split_once('"')?;
         let escapes =
             [("&lt;", "<"), ("&gt;", ">"), ("&quot;", "\""), ("&#39;", "'"), ("&amp;", "&")];
@@ -68,18 +68,18 @@ impl Element {
     }
 
     /// Notes that it shows the chart `title`, which has the SVG file `file`.
-    pub fn with_chart(mut self, title: String, file: String) -> Self {
+    pub(crate) fn with_chart(mut self, title: String, file: String) -> Self {
         self.charts.push((title, file));
         self
     }
 
     /// The title and the SVG file of each chart in it.
-    pub fn into_charts(self) -> Vec<(String, String)> {
+    pub(crate) fn into_charts(self) -> Vec<(String, String)> {
         self.charts
     }
 
     /// Puts a style sheet of this crate inside, whose quotation marks must stay as they are.
-    pub fn style_sheet(mut self, sheet: &'static str) -> Self {
+    pub(crate) fn style_sheet(mut self, sheet: &'static str) -> Self {
         self.inside.push_str(sheet);
         self
     }
@@ -108,7 +108,7 @@ impl Display for Element {
 
 /// A length or place in a drawing, to a tenth: more cannot be seen, and costs bytes.
 #[derive(Clone, Copy, Debug)]
-pub struct Pixels(pub f64);
+pub(crate) struct Pixels(pub f64);
 
 impl Display for Pixels {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -146,7 +146,7 @@ impl Write for Escaping<'_> {
 }
 
 /// Text in a drawing, at its baseline; `anchor` is `start`, `middle` or `end`.
-pub fn label(x: f64, y: f64, anchor: &'static str, text: impl Display) -> Element {
+pub(crate) fn label(x: f64, y: f64, anchor: &'static str, text: impl Display) -> Element {
     let label = element("text").at("x", x).at("y", y);
     let label = if anchor == "start" { label } else { label.with("text-anchor", anchor) };
     label.text(text)

@@ -14,7 +14,7 @@ use crate::{
 };
 
 /// How to read a plot.
-pub const NOTE: &str = "Each step to the right is ten times rarer. A dotted line means \
+pub(crate) const NOTE: &str = "Each step to the right is ten times rarer. A dotted line means \
     that fewer than ten records lie above that percentile.";
 
 /// Percentiles with a mark, as they are called.
@@ -36,19 +36,19 @@ const NAME_LETTERS: usize = 24;
 const LETTER_PX: f64 = 8.5;
 
 /// Where a target has a latency, if it has it.
-pub type Pick = for<'t> fn(&'t TargetResult) -> Option<&'t Latency>;
+pub(crate) type Pick = for<'t> fn(&'t TargetResult) -> Option<&'t Latency>;
 
 /// A distribution with its name and colour.
-pub struct Curve<'r> {
-    pub name: String,
-    pub tint: &'static str,
-    pub is_valid: bool,
-    pub latency: &'r Latency,
+pub(crate) struct Curve<'r> {
+    pub(crate) name: String,
+    pub(crate) tint: &'static str,
+    pub(crate) is_valid: bool,
+    pub(crate) latency: &'r Latency,
 }
 
 impl<'r> Curve<'r> {
     /// The curves that `pick` finds in `views`.
-    pub fn all(views: &[TargetView<'r>], pick: Pick) -> Vec<Self> {
+    pub(crate) fn all(views: &[TargetView<'r>], pick: Pick) -> Vec<Self> {
         let curve = |view: &TargetView<'r>| {
             let (name, is_valid) = (view.name.clone(), view.invalid().is_none());
             Some(Self { name, tint: view.tint, is_valid, latency: pick(view.target)? })
@@ -65,7 +65,7 @@ struct Placed<'e> {
 }
 
 /// Draws the distributions; names stand beside the lines if there is room.
-pub fn plot(title: &str, curves: &[Curve<'_>], size: Size) -> Element {
+pub(crate) fn plot(title: &str, curves: &[Curve<'_>], size: Size) -> Element {
     let is_wide = size == Size::Wide;
     let lines = curves.iter().flat_map(|it| wrapped(&it.name, NAME_LETTERS));
     let letters = lines.map(|line| line.chars().count()).max().unwrap_or(0);
@@ -203,7 +203,7 @@ fn spread(mut places: Vec<f64>, (top, bottom): (f64, f64), gap: f64) -> Vec<f64>
 }
 
 /// The key of a plot, with the percentile that people ask for first.
-pub fn key(curves: &[Curve<'_>]) -> Key {
+pub(crate) fn key(curves: &[Curve<'_>]) -> Key {
     let entry = |it: &Curve<'_>| {
         let name = format!("{}{}", it.name, if it.is_valid { "" } else { " (invalid)" });
         Some((it.tint, name, format!("p99 {}", units::duration(it.latency.p99?))))

@@ -17,11 +17,11 @@ use crate::{
 const SAME_RATE: f64 = 1.02;
 
 /// A target with all of its points, in the order in which they were measured.
-pub struct Series<'r> {
+pub(crate) struct Series<'r> {
     /// Its name and colour.
-    pub view: TargetView<'r>,
+    pub(crate) view: TargetView<'r>,
     /// Its points.
-    pub points: Vec<&'r TargetResult>,
+    pub(crate) points: Vec<&'r TargetResult>,
 }
 
 /// A point that counts: its number in the table, throughput and p99.
@@ -29,7 +29,7 @@ type Dot = (usize, f64, f64);
 
 impl<'r> Series<'r> {
     /// Those of all targets of these runs.
-    pub fn all(runs: &[&'r RunResult]) -> Vec<Self> {
+    pub(crate) fn all(runs: &[&'r RunResult]) -> Vec<Self> {
         let mut all: Vec<Self> = Vec::new();
         for (number, run) in (1..).zip(runs) {
             for target in &run.targets {
@@ -75,13 +75,13 @@ impl<'r> Series<'r> {
 }
 
 /// Whether the chart would be more than one column of dots.
-pub fn rates_differ(series: &[Series<'_>]) -> bool {
+pub(crate) fn rates_differ(series: &[Series<'_>]) -> bool {
     let rates = || series.iter().flat_map(Series::dots).map(|dot| dot.1);
     rates().fold(0.0, f64::max) > rates().fold(f64::MAX, f64::min) * 1.25
 }
 
 /// The chart of all targets.
-pub fn pareto(series: &[Series<'_>]) -> Element {
+pub(crate) fn pareto(series: &[Series<'_>]) -> Element {
     let views: Vec<_> = series.iter().map(|it| it.view.clone()).collect();
     figure(Some(key(&views, |it| Some(it.product().unwrap_or_default().to_owned()))), |size| {
         plot(series, size)
@@ -168,7 +168,7 @@ const COLUMNS: [Column; 6] = [
 ];
 
 /// The points of one target; those of its front stand out.
-pub fn table(series: &Series<'_>) -> Element {
+pub(crate) fn table(series: &Series<'_>) -> Element {
     let front = if series.view.run.advice.is_some() { Vec::new() } else { series.front() };
     let names = std::iter::once(&*series.view.name).chain(COLUMNS.map(|it| it.0));
     let head = element("tr").children(names.map(|it| element("th").with("scope", "col").text(it)));

@@ -6,7 +6,7 @@ use crate::{
 };
 
 /// A table with the titles first, if any was.
-pub fn rows(run: &RunResult) -> Option<Vec<Vec<String>>> {
+pub(crate) fn rows(run: &RunResult) -> Option<Vec<Vec<String>>> {
     let row = |it: &Preheat| {
         let steps = &it.broker_cpu_us_per_record;
         let [first, last] =

@@ -13,7 +13,7 @@ use crate::{
 };
 
 /// One point for each `acks`, the safest first.
-pub struct Price<'r> {
+pub(crate) struct Price<'r> {
     points: Vec<&'r TargetResult>,
     percentile: f64,
 }
@@ -23,12 +23,12 @@ fn median_us(point: &TargetResult) -> Spread {
 }
 
 impl<'r> Price<'r> {
-    pub fn new(points: Vec<&'r TargetResult>, percentile: f64) -> Self {
+    pub(crate) fn new(points: Vec<&'r TargetResult>, percentile: f64) -> Self {
         Self { points, percentile }
     }
 
     /// What `acks=all` adds to `acks=1`.
-    pub fn sentence(&self) -> Option<String> {
+    pub(crate) fn sentence(&self) -> Option<String> {
         let of = |acks: &str| self.points.iter().copied().find(|it| acks_of(it) == acks);
         let (all, one) = (of("all")?, of("1")?);
         let replicas = all.topic.get("replication.factor")?;
@@ -62,7 +62,7 @@ impl<'r> Price<'r> {
     }
 
     /// The figures of all levels. `acks=0` can be compared only end to end.
-    pub fn table(&self) -> Option<Element> {
+    pub(crate) fn table(&self) -> Option<Element> {
         let row = |point: &&TargetResult| {
             let ack = |it: Spread| (acks_of(point) != "0").then_some(it.median);
             let tails = point.repetitions.iter().filter_map(|it| it.end_to_end_p99_us);

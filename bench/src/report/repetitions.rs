@@ -17,12 +17,12 @@ fn name_room(size: Size) -> (f64, usize) {
 }
 
 /// Whether any target ran more than once.
-pub fn are_told(views: &[TargetView<'_>]) -> bool {
+pub(crate) fn are_told(views: &[TargetView<'_>]) -> bool {
     views.iter().any(|it| it.target.repetition_ack_p99_us.len() > 1)
 }
 
 /// A dot for the p99 of each repetition, and a stroke for the median.
-pub fn dots(views: &[TargetView<'_>], size: Size) -> Element {
+pub(crate) fn dots(views: &[TargetView<'_>], size: Size) -> Element {
     let shown: Vec<_> =
         views.iter().filter(|it| !it.target.repetition_ack_p99_us.is_empty()).collect();
     let (left, letters) = name_room(size);

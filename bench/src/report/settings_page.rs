@@ -32,7 +32,7 @@ const PARETO_NOTE: &str = "Lower and further right is better. Large dots, and bo
 const CURVES_MAX: usize = TINTS.len();
 
 /// The page up to its tables.
-pub fn top(runs: &[&RunResult], all: &[Series<'_>]) -> Element {
+pub(crate) fn top(runs: &[&RunResult], all: &[Series<'_>]) -> Element {
     let main = element("main").child(answer::heading(runs, &[]));
     if let Some(advice) = runs.iter().find_map(|it| it.advice.as_ref()) {
         return exploration(main, all, advice);
@@ -226,7 +226,7 @@ fn batches(maps: &Maps<'_, '_>, views: &[TargetView<'_>]) -> Option<Element> {
 }
 
 /// The stages of the latency, and the host's part in it.
-pub fn where_it_went(views: &[TargetView<'_>]) -> Option<Element> {
+pub(crate) fn where_it_went(views: &[TargetView<'_>]) -> Option<Element> {
     let steps = stages::steps(views);
     let note = "The mean time that a record spends in each stage. Each stage starts where the \
                 previous one ends.";

@@ -28,7 +28,7 @@ const STAGES: [Stage; 5] = [
 ];
 
 /// A drawing for each target that tells of its stages, all to one scale.
-pub fn steps(views: &[TargetView<'_>]) -> Vec<Element> {
+pub(crate) fn steps(views: &[TargetView<'_>]) -> Vec<Element> {
     let whole = |it: &TargetView<'_>| found(it).iter().map(|(_, _, mean)| mean).sum::<f64>();
     let longest = views.iter().map(whole).fold(0.0, f64::max);
     views.iter().filter(|it| !found(it).is_empty()).map(|it| draw(it, longest)).collect()

@@ -1,6 +1,6 @@
 //! A run in one line, for a terminal or a log.
 
-use millrace_engine::text::escape_controls;
+use millrace_base::text::escape_controls;
 
 use super::{
     advice, application, backlog, events, faults, floor, host, points::Series,
@@ -54,7 +54,7 @@ fn advised(run: &RunResult) -> String {
 }
 
 /// What a search found, a sentence for each target.
-pub fn knees(run: &RunResult) -> Vec<String> {
+pub(crate) fn knees(run: &RunResult) -> Vec<String> {
     let Some(goal) = run.manifest.goal else { return Vec::new() };
     let sentence = |knee: &Knee| {
         let rate = knee.records_per_s.map(|rate| format!("up to {} records/s", units::whole(rate)));
@@ -74,7 +74,7 @@ pub fn knees(run: &RunResult) -> Vec<String> {
 }
 
 /// Each worker's clock, and how it stood.
-pub fn clocks(run: &RunResult) -> impl Iterator<Item = (String, String)> {
+pub(crate) fn clocks(run: &RunResult) -> impl Iterator<Item = (String, String)> {
     run.manifest.clocks.iter().map(|clock| {
         let [offset, error] = [clock.offset_us, clock.error_us].map(units::duration);
         (format!("clock of {}", clock.worker), format!("offset {offset}, error at most {error}"))

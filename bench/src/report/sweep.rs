@@ -9,41 +9,41 @@ use crate::{
     units,
 };
 
-pub const ACKS: &str = "acks";
-pub const BATCH: &str = "batch.size";
-pub const LINGER: &str = "linger.ms";
-pub const CODEC: &str = "compression.type";
+pub(crate) const ACKS: &str = "acks";
+pub(crate) const BATCH: &str = "batch.size";
+pub(crate) const LINGER: &str = "linger.ms";
+pub(crate) const CODEC: &str = "compression.type";
 
 /// Points compete only with those that have the same values of these settings.
 const CONDITIONS: [&str; 4] = [ACKS, "rate", "record_size_bytes", "mode"];
 
 /// Names and values. Each name has one spelling, whatever the user typed.
-pub type Settings = Vec<(String, String)>;
+pub(crate) type Settings = Vec<(String, String)>;
 
-pub fn parsed(settings: &[String]) -> Settings {
+pub(crate) fn parsed(settings: &[String]) -> Settings {
     let pairs = settings.iter().filter_map(|it| it.split_once('='));
     pairs.map(|(name, value)| (setting_name(name), value.to_owned())).collect()
 }
 
-pub fn settings(point: &TargetResult) -> Settings {
+pub(crate) fn settings(point: &TargetResult) -> Settings {
     parsed(settings_of(point))
 }
 
-pub fn value<'s>(settings: &'s [(String, String)], name: &str) -> Option<&'s str> {
+pub(crate) fn value<'s>(settings: &'s [(String, String)], name: &str) -> Option<&'s str> {
     settings.iter().find(|it| it.0 == name).map(|it| it.1.as_str())
 }
 
 /// `settings` without those that have these `names`.
-pub fn without(settings: &[(String, String)], names: &[&str]) -> Settings {
+pub(crate) fn without(settings: &[(String, String)], names: &[&str]) -> Settings {
     settings.iter().filter(|it| !names.contains(&it.0.as_str())).cloned().collect()
 }
 
-pub fn text(settings: &[(String, String)]) -> String {
+pub(crate) fn text(settings: &[(String, String)]) -> String {
     settings.iter().map(|(name, value)| format!("{name}={value}")).collect::<Vec<_>>().join(", ")
 }
 
 /// A value as an axis shows it.
-pub fn shown(name: &str, value: &str) -> String {
+pub(crate) fn shown(name: &str, value: &str) -> String {
     match quantity::bytes(value) {
         Ok(bytes) if name == BATCH && bytes >= 1 << 10 && bytes % (1 << 10) == 0 => {
             format!("{}\u{a0}KiB", bytes >> 10)
@@ -54,7 +54,9 @@ pub fn shown(name: &str, value: &str) -> String {
 
 /// Each setting that has several values among `points`, with these values. Numbers ascend, and
 /// words keep their order.
-pub fn axes<'p>(points: impl Iterator<Item = &'p TargetResult>) -> Vec<(String, Vec<String>)> {
+pub(crate) fn axes<'p>(
+    points: impl Iterator<Item = &'p TargetResult>,
+) -> Vec<(String, Vec<String>)> {
     let mut axes: Vec<(String, Vec<String>)> = Vec::new();
     for (name, value) in points.flat_map(settings) {
         match axes.iter_mut().find(|it| it.0 == name) {
@@ -75,13 +77,13 @@ pub fn axes<'p>(points: impl Iterator<Item = &'p TargetResult>) -> Vec<(String, 
 }
 
 /// What a figure of `point` is the latency of.
-pub fn latency_name(point: &TargetResult) -> &'static str {
+pub(crate) fn latency_name(point: &TargetResult) -> &'static str {
     if is_end_to_end(point) { "end-to-end" } else { "ack" }
 }
 
 impl<'r> Series<'r> {
     /// Its point with these settings that was measured for `phase`.
-    pub fn find(
+    pub(crate) fn find(
         &self,
         phase: Option<Phase>,
         wanted: &[(String, String)],
@@ -90,31 +92,31 @@ impl<'r> Series<'r> {
     }
 
     /// A view of one of its points.
-    pub fn view_of(&self, name: String, target: &'r TargetResult) -> TargetView<'r> {
+    pub(crate) fn view_of(&self, name: String, target: &'r TargetResult) -> TargetView<'r> {
         TargetView { name, target, ..self.view.clone() }
     }
 }
 
 /// Whether `point` ran at its maximum or its sustainable rate, so that its rate is the result.
-pub fn seeks_rate(run: &RunResult, point: &TargetResult) -> bool {
+pub(crate) fn seeks_rate(run: &RunResult, point: &TargetResult) -> bool {
     let scenario = Scenario::parse("", &run.manifest.scenario_toml).ok();
     scenario.and_then(|it| it.at(settings_of(point)).ok()).is_some_and(|it| it.mode != Mode::Paced)
 }
 
 /// The best point of a sweep under one set of conditions.
-pub struct Best<'r> {
+pub(crate) struct Best<'r> {
     /// The point, named by its target and its conditions.
-    pub view: TargetView<'r>,
+    pub(crate) view: TargetView<'r>,
     /// The settings that it won with.
-    pub choices: Settings,
+    pub(crate) choices: Settings,
     /// The settings of the points that cannot be told from it.
-    pub ties: Vec<Settings>,
-    pub seeks_rate: bool,
+    pub(crate) ties: Vec<Settings>,
+    pub(crate) seeks_rate: bool,
 }
 
 impl Best<'_> {
     /// The figure by which it won.
-    pub fn figure(&self) -> String {
+    pub(crate) fn figure(&self) -> String {
         let point = self.view.target;
         if self.seeks_rate {
             return format!("{} records/s", units::whole(point.throughput_records_per_s));
@@ -124,7 +126,7 @@ impl Best<'_> {
 }
 
 /// The best valid point of each target and each set of conditions, with the safest `acks` first.
-pub fn bests<'r>(all: &[Series<'r>]) -> Vec<Best<'r>> {
+pub(crate) fn bests<'r>(all: &[Series<'r>]) -> Vec<Best<'r>> {
     let conditions = |point: &TargetResult| -> Settings {
         settings(point).into_iter().filter(|it| CONDITIONS.contains(&it.0.as_str())).collect()
     };
@@ -157,7 +159,7 @@ pub fn bests<'r>(all: &[Series<'r>]) -> Vec<Best<'r>> {
 }
 
 /// The best points as a table, with the titles first.
-pub fn best_rows(bests: &[Best<'_>]) -> Vec<Vec<String>> {
+pub(crate) fn best_rows(bests: &[Best<'_>]) -> Vec<Vec<String>> {
     let row = |best: &Best<'_>| {
         let ties = match &best.ties[..] {
             [] => "none".to_owned(),

@@ -6,24 +6,24 @@ use crate::{
 };
 
 /// Classes of the style sheet that carry the colours, which stay apart for colour-blind eyes.
-pub const TINTS: [&str; 6] = ["c0", "c1", "c2", "c3", "c4", "c5"];
+pub(crate) const TINTS: [&str; 6] = ["c0", "c1", "c2", "c3", "c4", "c5"];
 
 /// One target of one run.
 #[derive(Clone, Debug)]
-pub struct TargetView<'r> {
+pub(crate) struct TargetView<'r> {
     /// The target's name, with the number of its run where several have one of that name.
-    pub name: String,
+    pub(crate) name: String,
     /// Class of its colour.
-    pub tint: &'static str,
+    pub(crate) tint: &'static str,
     /// The run it belongs to.
-    pub run: &'r RunResult,
+    pub(crate) run: &'r RunResult,
     /// What it did.
-    pub target: &'r TargetResult,
+    pub(crate) target: &'r TargetResult,
 }
 
 impl<'r> TargetView<'r> {
     /// All targets of these runs, in order.
-    pub fn all(runs: &[&'r RunResult]) -> Vec<Self> {
+    pub(crate) fn all(runs: &[&'r RunResult]) -> Vec<Self> {
         let targets = || {
             let numbered = runs.iter().enumerate();
             numbered.flat_map(|(at, run)| run.targets.iter().map(move |it| (at + 1, *run, it)))
@@ -43,7 +43,7 @@ impl<'r> TargetView<'r> {
     /// Why its figures do not count, or `None` when they do.
     ///
     /// A run is invalid as soon as one of its targets is; the others' figures stand.
-    pub fn invalid(&self) -> Option<&'r str> {
+    pub(crate) fn invalid(&self) -> Option<&'r str> {
         let reason = |reason: &'r Option<String>| reason.as_deref().unwrap_or("no reason given");
         if !self.target.valid {
             return Some(reason(&self.target.invalid_reason));
@@ -55,7 +55,7 @@ impl<'r> TargetView<'r> {
     }
 
     /// Its name, with a warning where its figures do not count: a drawing may be copied alone.
-    pub fn label(&self) -> String {
+    pub(crate) fn label(&self) -> String {
         if self.invalid().is_some() {
             format!("{} (invalid)", self.name)
         } else {
@@ -64,12 +64,12 @@ impl<'r> TargetView<'r> {
     }
 
     /// The broker's product and version, if they are known.
-    pub fn product(&self) -> Option<&'r str> {
+    pub(crate) fn product(&self) -> Option<&'r str> {
         self.target.broker.get(PRODUCT).map(String::as_str)
     }
 
     /// The broker's I/O backend, or its Java version and heap, if they are known.
-    pub fn runtime(&self) -> Option<String> {
+    pub(crate) fn runtime(&self) -> Option<String> {
         let fact = |name| self.target.broker.get(name);
         let options = fact(JVM_OPTIONS).into_iter().flat_map(|it| it.split(' '));
         let heap = options.filter_map(|it| it.strip_prefix("-Xmx")).next_back();
@@ -82,13 +82,13 @@ impl<'r> TargetView<'r> {
     }
 
     /// Its name in lines of at most `letters`.
-    pub fn name_lines(&self, letters: usize) -> Vec<String> {
+    pub(crate) fn name_lines(&self, letters: usize) -> Vec<String> {
         wrapped(&self.name, letters)
     }
 }
 
 /// What an acknowledgement of `target` meant, without the number that stands for "never".
-pub fn durability(target: &TargetResult) -> String {
+pub(crate) fn durability(target: &TargetResult) -> String {
     let never = format!("flush.messages={}", i64::MAX);
     match target.durability.split_once(&never) {
         Some((acks, _)) => format!("{acks}not flushed"),
@@ -97,7 +97,7 @@ pub fn durability(target: &TargetResult) -> String {
 }
 
 /// `name` in lines of at most `letters`, broken after a separator if there is one.
-pub fn wrapped(name: &str, letters: usize) -> Vec<String> {
+pub(crate) fn wrapped(name: &str, letters: usize) -> Vec<String> {
     let mut lines: Vec<String> = Vec::new();
     for word in name.split_inclusive(['+', ',', ' ', '=', '.', ':']) {
         for piece in word.chars().collect::<Vec<_>>().chunks(letters) {

@@ -12,13 +12,13 @@ use crate::result::{FaultResult, Second, TargetResult};
 const POINTS: usize = 320;
 
 /// The second at which a repetition, counted from 1, starts on the time axis.
-pub fn start_of(target: &TargetResult, repetition: u32) -> Option<f64> {
+pub(crate) fn start_of(target: &TargetResult, repetition: u32) -> Option<f64> {
     let mut starts = target.seconds.iter().enumerate().filter(|(_, second)| second.at_s == 0);
     Some(starts.nth(usize::try_from(repetition).ok()?.checked_sub(1)?)?.0 as f64)
 }
 
 /// The middle of each second with its value; of a long run, means of several seconds.
-pub fn points(
+pub(crate) fn points(
     seconds: &[Second],
     value: &dyn Fn(&Second) -> Option<f64>,
 ) -> Vec<(f64, Option<f64>)> {
@@ -30,13 +30,13 @@ pub fn points(
     seconds.chunks(merged).enumerate().map(point).collect()
 }
 
-pub fn mean_of(values: impl Iterator<Item = f64>) -> Option<f64> {
+pub(crate) fn mean_of(values: impl Iterator<Item = f64>) -> Option<f64> {
     let (sum, count) = values.fold((0.0, 0.0), |(sum, count), it| (sum + it, count + 1.0));
     (count > 0.0).then(|| sum / count)
 }
 
 /// Darkens the seconds that no figure includes.
-pub fn warm_up(view: &TargetView<'_>, frame: &Frame, across: &Axis) -> Vec<Element> {
+pub(crate) fn warm_up(view: &TargetView<'_>, frame: &Frame, across: &Axis) -> Vec<Element> {
     let (bottom, top) = frame.upwards();
     let (mut at, mut shades) = (0, Vec::new());
     for run in view.target.seconds.chunk_by(|one, next| one.warm_up == next.warm_up) {
@@ -50,13 +50,13 @@ pub fn warm_up(view: &TargetView<'_>, frame: &Frame, across: &Axis) -> Vec<Eleme
 }
 
 /// Each fault with the second at which its repetition starts on the time axis.
-pub fn placed(target: &TargetResult) -> Vec<(&FaultResult, f64)> {
+pub(crate) fn placed(target: &TargetResult) -> Vec<(&FaultResult, f64)> {
     let start = |it: &FaultResult| start_of(target, it.repetition);
     target.faults.iter().filter_map(|it| Some((it, start(it)?))).collect()
 }
 
 /// A vertical line at the start of each fault of a target.
-pub fn marks(view: &TargetView<'_>, frame: &Frame, across: &Axis) -> Vec<Element> {
+pub(crate) fn marks(view: &TargetView<'_>, frame: &Frame, across: &Axis) -> Vec<Element> {
     let (bottom, top) = frame.upwards();
     let mark = |(fault, start): (&FaultResult, f64)| {
         let x = across.place(start + fault.at_s);

@@ -17,11 +17,11 @@ use crate::{
 };
 
 /// One figure of each second.
-pub struct Panel<'p> {
-    pub title: &'p str,
-    pub note: &'static str,
-    pub value: &'p dyn Fn(&Second) -> Option<f64>,
-    pub format: fn(f64) -> String,
+pub(crate) struct Panel<'p> {
+    pub(crate) title: &'p str,
+    pub(crate) note: &'static str,
+    pub(crate) value: &'p dyn Fn(&Second) -> Option<f64>,
+    pub(crate) format: fn(f64) -> String,
 }
 
 const PANELS: [Panel<'static>; 12] = [
@@ -104,7 +104,7 @@ const PANELS: [Panel<'static>; 12] = [
 
 /// Removes the second after each load, in which only the last acknowledgements arrived. It would
 /// look like a collapse of throughput, and lower the mean.
-pub fn drop_partial_seconds(target: &mut TargetResult) {
+pub(crate) fn drop_partial_seconds(target: &mut TargetResult) {
     let seconds = &target.seconds;
     let is_partial = |at: &usize| {
         let is_last = seconds.get(at + 1).is_none_or(|next| next.at_s == 0);
@@ -120,7 +120,7 @@ pub fn drop_partial_seconds(target: &mut TargetResult) {
 }
 
 /// The drawings of all figures that at least one target has.
-pub fn panels(views: &[TargetView<'_>]) -> Vec<Element> {
+pub(crate) fn panels(views: &[TargetView<'_>]) -> Vec<Element> {
     let seconds = views.iter().flat_map(|it| &it.target.seconds);
     let metrics: BTreeSet<&String> = seconds.flat_map(|it| it.metrics.keys()).collect();
     let scraped = metrics.into_iter().map(|title| {
@@ -132,7 +132,7 @@ pub fn panels(views: &[TargetView<'_>]) -> Vec<Element> {
 }
 
 /// Those of the `panels` that at least one target has.
-pub fn drawings(panels: &[Panel<'_>], views: &[TargetView<'_>]) -> Vec<Element> {
+pub(crate) fn drawings(panels: &[Panel<'_>], views: &[TargetView<'_>]) -> Vec<Element> {
     let has = |panel: &&Panel<'_>| {
         views.iter().any(|it| it.target.seconds.iter().any(|it| (panel.value)(it).is_some()))
     };

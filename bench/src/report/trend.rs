@@ -34,7 +34,7 @@ fn ends(values: &[f64]) -> Option<(f64, f64)> {
 }
 
 /// The first figure of `target` that has a trend, in words.
-pub fn of(target: &TargetResult) -> Option<String> {
+pub(crate) fn of(target: &TargetResult) -> Option<String> {
     FIGURES.iter().find_map(|(name, pick, format)| {
         let values: Vec<f64> = target.repetitions.iter().map(pick).collect::<Option<_>>()?;
         let ((first, last), count) = (ends(&values)?, values.len());
@@ -48,7 +48,7 @@ pub fn of(target: &TargetResult) -> Option<String> {
 }
 
 /// A line for each target with a trend. An exploration's short loads promise nothing anyway.
-pub fn lines(runs: &[&RunResult]) -> Vec<String> {
+pub(crate) fn lines(runs: &[&RunResult]) -> Vec<String> {
     let views = TargetView::all(runs).into_iter().filter(|it| it.run.advice.is_none());
     views.filter_map(|it| Some(format!("{}: {}.", it.name, of(it.target)?))).collect()
 }

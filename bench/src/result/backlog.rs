@@ -58,7 +58,6 @@ impl TargetResult {
     }
 
     /// The median of `figure` over the repetitions that have it.
-    #[must_use]
     pub(crate) fn backlog_median(&self, figure: BacklogFigure) -> Option<f64> {
         let median = Spread::of(self.backlog_reads(figure).into_iter().flatten()).median;
         median.is_finite().then_some(median)

@@ -7,7 +7,7 @@ use super::DRIVER_BOUND;
 /// What kept the rate from being higher.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum Bottleneck {
+pub(crate) enum Bottleneck {
     /// A thread of the load generator was full.
     Client,
     /// A core of the brokers was full.
@@ -43,23 +43,23 @@ impl Bottleneck {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Capacity {
     /// What follows from the other figures.
-    pub bottleneck: Bottleneck,
+    pub(crate) bottleneck: Bottleneck,
     /// The share of the time in which the busiest client thread handled requests and responses.
-    pub client_busy_share: f64,
+    pub(crate) client_busy_share: f64,
     /// The cores that the brokers' processes used.
-    pub broker_cpu_cores: Option<f64>,
+    pub(crate) broker_cpu_cores: Option<f64>,
     /// The load of the busiest core that the brokers may use, from 0 to 1.
-    pub broker_core_load: Option<f64>,
+    pub(crate) broker_core_load: Option<f64>,
     /// What all subscriptions read during the load; `None` without consumers.
-    pub consumed_records_per_s: Option<f64>,
+    pub(crate) consumed_records_per_s: Option<f64>,
     /// The bytes written to the brokers' disks for each acknowledged byte of a value, including
     /// those of replicas and other programs. `None` if the disks cannot be seen.
-    pub disk_bytes_per_acknowledged_byte: Option<f64>,
+    pub(crate) disk_bytes_per_acknowledged_byte: Option<f64>,
     /// The share of the time in which the busiest of these disks had requests in flight.
-    pub disk_busy_share: Option<f64>,
+    pub(crate) disk_busy_share: Option<f64>,
     /// Whether that disk was full while `bottleneck` is [`Bottleneck::Neither`]. A new value of
     /// `bottleneck` would keep earlier releases from reading the result.
-    pub disk_is_bottleneck: Option<bool>,
+    pub(crate) disk_is_bottleneck: Option<bool>,
 }
 
 impl Capacity {

@@ -25,7 +25,7 @@ pub(crate) enum Activity {
 }
 
 impl Activity {
-    pub const ALL: [Self; 10] = [
+    pub(crate) const ALL: [Self; 10] = [
         Self::BulkLoad,
         Self::Replay,
         Self::SegmentRoll,
@@ -38,11 +38,11 @@ impl Activity {
         Self::Deployment,
     ];
 
-    pub fn named(name: &str) -> Option<Self> {
+    pub(crate) fn named(name: &str) -> Option<Self> {
         Self::ALL.into_iter().find(|it| it.name() == name)
     }
 
-    pub fn name(self) -> &'static str {
+    pub(crate) fn name(self) -> &'static str {
         match self {
             Self::BulkLoad => "bulk-load",
             Self::Replay => "replay",
@@ -58,7 +58,7 @@ impl Activity {
     }
 
     /// What its work is counted in.
-    pub fn unit(self) -> &'static str {
+    pub(crate) fn unit(self) -> &'static str {
         match self {
             Self::SegmentRoll | Self::TopicChurn => "partitions",
             Self::Monitoring => "rounds",
@@ -148,7 +148,7 @@ pub(crate) enum EventFigure {
 impl EventFigure {
     /// Its worst value in `events`, with times in microseconds. `None` if one of them lacks it or
     /// is not done.
-    pub fn worst<'e>(self, events: impl Iterator<Item = &'e EventFigures>) -> Option<f64> {
+    pub(crate) fn worst<'e>(self, events: impl Iterator<Item = &'e EventFigures>) -> Option<f64> {
         let value = |event: &EventFigures| match self {
             _ if event.status != EventStatus::Done => None,
             Self::P50 => event.ack_p50_us,

@@ -17,11 +17,10 @@ pub enum FaultKind {
 
 impl FaultKind {
     /// Every kind, in the order in which reports list them.
-    pub const ALL: [Self; 3] = [Self::Kill, Self::Pause, Self::Restart];
+    pub(crate) const ALL: [Self; 3] = [Self::Kill, Self::Pause, Self::Restart];
 
     /// Its name in scenarios and results.
-    #[must_use]
-    pub fn name(self) -> &'static str {
+    pub(crate) fn name(self) -> &'static str {
         match self {
             Self::Kill => "kill",
             Self::Pause => "pause",

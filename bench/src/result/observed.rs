@@ -39,19 +39,19 @@ impl fmt::Display for Throttling {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct HostFigures {
     /// How often the timer fired over 1 ms late, not counting its wait for a CPU.
-    pub stalls: u64,
+    pub(crate) stalls: u64,
     /// The total length of these stalls, in microseconds.
-    pub stalled_us: f64,
+    pub(crate) stalled_us: f64,
     /// The longest of them.
-    pub longest_stall_us: f64,
+    pub(crate) longest_stall_us: f64,
     /// The p99 that the stalls alone would give to records at a constant rate.
-    pub stall_p99_us: f64,
+    pub(crate) stall_p99_us: f64,
     /// The same for p99.9.
-    pub stall_p99_9_us: f64,
+    pub(crate) stall_p99_9_us: f64,
     /// The p99 that the timer's waits for a busy CPU alone would give to such records.
-    pub cpu_wait_p99_us: f64,
+    pub(crate) cpu_wait_p99_us: f64,
     /// CPU time of all processes and kernel threads, for each acknowledged record.
-    pub cpu_us_per_record: Option<f64>,
+    pub(crate) cpu_us_per_record: Option<f64>,
 }
 
 /// What one host did after the warm-up, over all repetitions.

@@ -6,9 +6,9 @@ use serde::{Deserialize, Serialize};
 use crate::quantity::{self, Parsed};
 
 /// How a knee is searched, for whoever reads of one.
-pub const KNEE_RULE: &str = "The search doubles or halves the rate until one rate passes and one \
-    fails, then bisects until they are within 5 %. A rate passes if one of two attempts sustains \
-    it within the latency limit.";
+pub(crate) const KNEE_RULE: &str = "The search doubles or halves the rate until one rate passes \
+    and one fails, then bisects until they are within 5 %. A rate passes if one of two attempts \
+    sustains it within the latency limit.";
 
 /// Who is measured, and by whom.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, Args)]
@@ -65,13 +65,13 @@ impl Lineup {
 pub struct Goal {
     /// Limit on acknowledgement latency, in ms; with --reply-topic, on reply latency
     #[arg(long, value_name = "MS")]
-    pub max_latency_ms: f64,
+    pub(crate) max_latency_ms: f64,
     /// Percentile that must stay under the limit
     #[arg(long, value_name = "P", default_value_t = 99.0)]
-    pub percentile: f64,
+    pub(crate) percentile: f64,
     /// Number of searches per target, run in rotating order
     #[arg(long, value_name = "N", default_value_t = 3)]
-    pub searches: u32,
+    pub(crate) searches: u32,
 }
 
 /// What decides among the settings that keep a latency limit.
@@ -159,21 +159,21 @@ pub struct Point {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct WorkerClock {
     /// Its address.
-    pub worker: String,
+    pub(crate) worker: String,
     /// How far its time of day was ahead, in microseconds; all figures are corrected by it.
-    pub offset_us: f64,
+    pub(crate) offset_us: f64,
     /// How far the correction may have been off in any load, drift included. A latency from one
     /// worker to another is uncertain by the sum of theirs.
-    pub error_us: f64,
+    pub(crate) error_us: f64,
 }
 
 /// A figure over repetitions.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Estimate {
     /// Their median.
-    pub median: f64,
+    pub(crate) median: f64,
     /// Lower end of its bootstrap interval of 95 %.
-    pub low: f64,
+    pub(crate) low: f64,
     /// Upper end.
-    pub high: f64,
+    pub(crate) high: f64,
 }

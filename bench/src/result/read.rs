@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use millrace_engine::text::{self, FileKind, escape_controls};
+use millrace_base::text::{self, FileKind, escape_controls};
 use serde::Deserialize;
 
 use super::{RunResult, VERSION, old_places};

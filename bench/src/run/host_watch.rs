@@ -9,7 +9,7 @@ use std::{
     time::Duration,
 };
 
-use millrace_net::client::error::Result;
+use millrace_client::error::Result;
 use serde::{Deserialize, Serialize};
 
 use super::{
@@ -37,7 +37,7 @@ use crate::{
 
 /// What one host did during one load.
 #[derive(Debug, Default, Serialize, Deserialize)]
-pub struct HostLoad {
+pub(crate) struct HostLoad {
     name: String,
     facts: BTreeMap<String, String>,
     runs_brokers: bool,
@@ -48,14 +48,14 @@ pub struct HostLoad {
 }
 
 impl HostLoad {
-    pub fn facts(&self) -> &BTreeMap<String, String> {
+    pub(crate) fn facts(&self) -> &BTreeMap<String, String> {
         &self.facts
     }
 }
 
 /// Watches the hosts of one load.
 #[derive(Default)]
-pub struct HostWatch {
+pub(crate) struct HostWatch {
     here: Observer,
     others: Vec<Arc<Host>>,
     /// One for each of `others`, and then one for this host.
@@ -70,7 +70,7 @@ pub struct HostWatch {
 
 impl HostWatch {
     /// Finds the brokers of `target` on its hosts and on this one.
-    pub fn new(job: &Job, target: &Target, workers: Vec<Arc<Host>>) -> Result<Self> {
+    pub(crate) fn new(job: &Job, target: &Target, workers: Vec<Arc<Host>>) -> Result<Self> {
         let is_alone = workers.is_empty() && target.hosts().is_empty();
         let chosen = target.chosen_pids();
         let mut brokers =
@@ -127,12 +127,12 @@ impl HostWatch {
     }
 
     /// The CPUs that the brokers may use; none unless they run on this host.
-    pub fn broker_cpus(&self) -> BTreeSet<usize> {
+    pub(crate) fn broker_cpus(&self) -> BTreeSet<usize> {
         self.broker_cpus.clone()
     }
 
     /// Says why the brokers' CPU time is missing, if the user could expect it.
-    pub fn notice(&self, target: &Target) -> Option<String> {
+    pub(crate) fn notice(&self, target: &Target) -> Option<String> {
         let is_expected = !target.hosts().is_empty() || self.loads.iter().any(|it| it.runs_brokers);
         (is_expected && !self.unseen.is_empty()).then(|| {
             format!(
@@ -143,14 +143,14 @@ impl HostWatch {
         })
     }
 
-    pub fn start(&mut self, clock: Clock, broker_cpus: &[usize]) {
+    pub(crate) fn start(&mut self, clock: Clock, broker_cpus: &[usize]) {
         self.here.start_timers(clock, self.warmup, broker_cpus);
         let (delay, warmup) = (clock.until(Duration::ZERO), self.warmup);
         Request::StartTimers { delay, warmup }.send_to_all::<()>(&self.others);
     }
 
     /// The counters of the brokers' hosts together, or of this host if none of them is known.
-    pub fn sample(&mut self, at: Duration, clients: Usage) -> Sample {
+    pub(crate) fn sample(&mut self, at: Duration, clients: Usage) -> Sample {
         let are_here = self.loads.last().is_none_or(|it| it.runs_clients);
         let clients = if are_here { self.here.without_timers(clients) } else { clients };
         let own = self.here.sample(at, are_here.then_some(clients));
@@ -175,11 +175,11 @@ impl HostWatch {
     }
 
     /// The counters of the brokers' disks at each sample so far.
-    pub fn take_disk_samples(&mut self) -> Vec<Option<DiskSample>> {
+    pub(crate) fn take_disk_samples(&mut self) -> Vec<Option<DiskSample>> {
         std::mem::take(&mut self.disk_samples)
     }
 
-    pub fn backlog_counters(&self, clients: Usage) -> Counters {
+    pub(crate) fn backlog_counters(&self, clients: Usage) -> Counters {
         let unknown = Counters::take(&[], clients);
         let mut each = Request::BacklogCounters(clients).send_to_all(&self.others);
         each.push(Some(self.here.backlog_counters(clients)));
@@ -192,7 +192,7 @@ impl HostWatch {
     }
 
     /// Returns the stalls of the worst host that took part.
-    pub fn stop_timers(&mut self) -> Stalls {
+    pub(crate) fn stop_timers(&mut self) -> Stalls {
         let mut each = Request::StopTimers.send_to_all(&self.others);
         each.push(Some(self.here.stop_timers()));
         self.loads.iter_mut().zip(each).for_each(|(load, it)| load.stalls = it.unwrap_or_default());
@@ -201,7 +201,7 @@ impl HostWatch {
     }
 
     /// Each host of the load, or none if there was only this one.
-    pub fn finish(mut self) -> Vec<HostLoad> {
+    pub(crate) fn finish(mut self) -> Vec<HostLoad> {
         self.loads.pop_if(|own| self.others.is_empty() || !own.runs_brokers && !own.runs_clients);
         self.loads
     }
@@ -220,7 +220,7 @@ fn brokers(job: &Job, target: &Target, is_alone: bool) -> Result<Vec<BrokerPlace
 
 /// The facts of a target that only its brokers' hosts can know. All but the I/O backend are those
 /// of the first.
-pub fn broker_facts(hosts: &[HostLoad]) -> impl Iterator<Item = (String, String)> {
+pub(crate) fn broker_facts(hosts: &[HostLoad]) -> impl Iterator<Item = (String, String)> {
     let names = [
         (PRODUCT, PRODUCT),
         ("file_system", "file system of log directory 1"),
@@ -237,7 +237,7 @@ pub fn broker_facts(hosts: &[HostLoad]) -> impl Iterator<Item = (String, String)
 }
 
 /// The figures of each host over the loads of a target.
-pub fn figures<'l>(loads: impl Iterator<Item = &'l [HostLoad]>) -> Vec<HostUse> {
+pub(crate) fn figures<'l>(loads: impl Iterator<Item = &'l [HostLoad]>) -> Vec<HostUse> {
     // A host that runs several workers has an entry for each.
     let mut hosts: BTreeMap<_, Vec<&HostLoad>> = BTreeMap::new();
     for (index, load) in loads.flat_map(|it| it.iter().enumerate()) {

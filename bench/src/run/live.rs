@@ -25,13 +25,13 @@ pub struct LiveFigures {
 /// The figures of the running load at the end of a second.
 pub(super) struct Snapshot<'s> {
     /// Records acknowledged in that second.
-    pub rate: u64,
-    pub acknowledged: u64,
+    pub(crate) rate: u64,
+    pub(crate) acknowledged: u64,
     /// `None` without subscriptions.
-    pub delivered: Option<u64>,
-    pub ack: Distribution,
-    pub end_to_end: Distribution,
-    pub application: Option<&'s Application>,
+    pub(crate) delivered: Option<u64>,
+    pub(crate) ack: Distribution,
+    pub(crate) end_to_end: Distribution,
+    pub(crate) application: Option<&'s Application>,
 }
 
 struct Page {

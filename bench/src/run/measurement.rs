@@ -27,85 +27,85 @@ use crate::{
 
 /// What was seen of one load, before any figure is made of it.
 #[derive(Debug, Default, Serialize, Deserialize)]
-pub struct Measurement {
+pub(crate) struct Measurement {
     /// When the load started; `None` before.
-    pub started: Option<SystemTime>,
+    pub(crate) started: Option<SystemTime>,
     /// The same on this process's clock, which a saved load lacks.
     #[serde(skip)]
-    pub clock: Option<Clock>,
+    pub(crate) clock: Option<Clock>,
     /// Each host, if others than this one took part.
-    pub hosts: Vec<HostLoad>,
+    pub(crate) hosts: Vec<HostLoad>,
     /// Which worker or host was lost during the load. That ends it as a signal does.
-    pub loss: Option<String>,
+    pub(crate) loss: Option<String>,
     /// What the user should know about the workers and the hosts.
-    pub notices: Vec<String>,
+    pub(crate) notices: Vec<String>,
     /// Name and version of the client.
-    pub client: String,
+    pub(crate) client: String,
     /// What was handed over.
-    pub handed: Handed,
+    pub(crate) handed: Handed,
     /// What was acknowledged.
-    pub acks: Acknowledgements,
+    pub(crate) acks: Acknowledgements,
     /// What each subscription got.
-    pub read: Vec<Read>,
+    pub(crate) read: Vec<Read>,
     /// The read of the backlog, if the consumers started after the producers had finished.
-    pub backlog: Option<BacklogRead>,
+    pub(crate) backlog: Option<BacklogRead>,
     /// Counters of each second, and of the end of the load.
-    pub samples: Vec<Sample>,
+    pub(crate) samples: Vec<Sample>,
     /// The counters of the brokers' disks at each of the `samples`, if they can be seen.
     #[serde(default)]
-    pub disk_samples: Vec<Option<DiskSample>>,
+    pub(crate) disk_samples: Vec<Option<DiskSample>>,
     /// What was scraped at the end of each second.
-    pub metrics: Vec<Metrics>,
+    pub(crate) metrics: Vec<Metrics>,
     /// The first topic; the others have the same settings.
-    pub topic: Topic,
+    pub(crate) topic: Topic,
     /// What the broker says of itself.
-    pub broker: BTreeMap<String, String>,
+    pub(crate) broker: BTreeMap<String, String>,
     /// The CPUs that the brokers may use, if they run on this host.
-    pub broker_cpus: BTreeSet<usize>,
+    pub(crate) broker_cpus: BTreeSet<usize>,
     /// Whether the end-to-end latencies were dropped, because the clocks' error swamps them.
-    pub is_end_to_end_withheld: bool,
+    pub(crate) is_end_to_end_withheld: bool,
     /// From the clients to the broker's host and back.
-    pub round_trip: Option<Duration>,
+    pub(crate) round_trip: Option<Duration>,
     /// Whether this host's disks were idle before the load; `None` if nothing measured uses them.
-    pub disk_was_idle: Option<bool>,
+    pub(crate) disk_was_idle: Option<bool>,
     /// How the names of its topics start, if they were deleted after the load.
-    pub deleted: Option<String>,
+    pub(crate) deleted: Option<String>,
     /// Why its temporary topics could not be deleted.
-    pub deletion_error: Option<String>,
+    pub(crate) deletion_error: Option<String>,
     /// The faults that were injected.
-    pub faults: FaultLog,
+    pub(crate) faults: FaultLog,
     /// What became of each entry of the schedule, including the faults.
     #[serde(default)]
-    pub events: Vec<Occurrence>,
+    pub(crate) events: Vec<Occurrence>,
     /// The schedule of the records, if there were faults.
-    pub arrivals: Option<Timetable>,
+    pub(crate) arrivals: Option<Timetable>,
     /// When a signal stopped the producers, if one did.
-    pub cut_at: Option<Duration>,
+    pub(crate) cut_at: Option<Duration>,
     /// Whether a signal ended the read of the records, so that unread ones are not known to be
     /// lost.
-    pub is_unchecked: bool,
+    pub(crate) is_unchecked: bool,
     /// Why the topic could not be searched for the records that the consumers lack.
-    pub search_error: Option<String>,
+    pub(crate) search_error: Option<String>,
     /// The host's own stalls.
-    pub stalls: Stalls,
+    pub(crate) stalls: Stalls,
     /// Some of the batches that the broker stored.
-    pub batches: BatchSample,
+    pub(crate) batches: BatchSample,
     /// By how much the consumer groups advanced their committed offsets.
-    pub committed: Option<u64>,
+    pub(crate) committed: Option<u64>,
     /// What was seen of the user's application.
     #[serde(default)]
-    pub application: Option<Observed>,
+    pub(crate) application: Option<Observed>,
 }
 
 impl Measurement {
     /// When the load of `scenario` ended, since its start.
-    pub fn end(&self, scenario: &Scenario) -> Duration {
+    pub(crate) fn end(&self, scenario: &Scenario) -> Duration {
         let limited_at = self.handed.limited_at.map(|at| at.max(scenario.warmup()));
         self.cut_at.into_iter().chain(limited_at).fold(scenario.end(), Duration::min)
     }
 
     /// The load in `spent` of each core that the brokers may use.
-    pub fn broker_core_loads(&self, spent: &Spent) -> Vec<f64> {
+    pub(crate) fn broker_core_loads(&self, spent: &Spent) -> Vec<f64> {
         let is_brokers =
             |cpu: usize| self.broker_cpus.is_empty() || self.broker_cpus.contains(&cpu);
         let cores = spent.core_loads.iter().copied().enumerate();
@@ -113,7 +113,11 @@ impl Measurement {
     }
 
     /// What the workers' `checkpoints` say of a load whose leader was lost, if anything.
-    pub fn lost(checkpoints: Vec<Checkpoint>, loss: String, scenario: &Scenario) -> Option<Self> {
+    pub(crate) fn lost(
+        checkpoints: Vec<Checkpoint>,
+        loss: String,
+        scenario: &Scenario,
+    ) -> Option<Self> {
         let mut seen = Self::default();
         for results in checkpoints.into_iter().map(Checkpoint::into_results) {
             seen.handed.add(results.handed);
@@ -123,14 +127,14 @@ impl Measurement {
     }
 
     /// Ends the load at its last known acknowledgement, which may be long before the loss was seen.
-    pub fn after_loss(mut self, loss: String, scenario: &Scenario) -> Self {
+    pub(crate) fn after_loss(mut self, loss: String, scenario: &Scenario) -> Self {
         let end = self.acks.last.max(scenario.warmup());
         self.samples.truncate(self.samples.partition_point(|it| it.at < end) + 1);
         Self { loss: Some(loss), cut_at: Some(end), is_unchecked: true, backlog: None, ..self }
     }
 
     /// The records that are not known to be lost for the subscription that got `read`.
-    pub fn not_lost(&self, read: &Read) -> Ledger {
+    pub(crate) fn not_lost(&self, read: &Read) -> Ledger {
         if self.is_unchecked || self.search_error.is_some() {
             return self.acks.ledger.clone();
         }
@@ -140,7 +144,7 @@ impl Measurement {
     }
 
     /// Whether every client worked until the end.
-    pub fn is_whole(&self) -> bool {
+    pub(crate) fn is_whole(&self) -> bool {
         self.cut_at.is_none()
             && self.handed.refused.is_none()
             && self.faults.failure.is_none()
@@ -150,7 +154,7 @@ impl Measurement {
 }
 
 /// The mean length of the values that were sent.
-pub fn value_bytes(loads: &[Measurement], scenario: &Scenario) -> f64 {
+pub(crate) fn value_bytes(loads: &[Measurement], scenario: &Scenario) -> f64 {
     match loads.iter().map(|load| load.handed.value_bytes).sum::<u64>() {
         0 => scenario.record_size_bytes as f64,
         bytes => bytes as f64 / loads.iter().map(|load| load.handed.counted).sum::<u64>() as f64,
@@ -158,7 +162,7 @@ pub fn value_bytes(loads: &[Measurement], scenario: &Scenario) -> f64 {
 }
 
 /// From when records were due to their delivery, if consumers read along.
-pub fn end_to_end(loads: &[Measurement]) -> Option<Distribution> {
+pub(crate) fn end_to_end(loads: &[Measurement]) -> Option<Distribution> {
     let read = loads.iter().flat_map(|load| &load.read);
     let all = read.fold(Distribution::new(), |mut all, read| {
         all.add(&read.latency);

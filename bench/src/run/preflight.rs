@@ -1,6 +1,6 @@
 //! The checks before the loads of a scenario.
 
-use millrace_net::client::error::Result;
+use millrace_client::error::Result;
 
 use super::{
     campaign::Campaign,

@@ -9,12 +9,10 @@ use std::{
     time::{Duration, Instant},
 };
 
-use millrace_net::{
-    client::{
-        allowed_cpus,
-        error::{ClientError, Result},
-        keep_on,
-    },
+use millrace_client::{
+    allowed_cpus,
+    error::{ClientError, Result},
+    keep_on,
     sink::{self, SinkOptions},
 };
 

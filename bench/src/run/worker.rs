@@ -15,7 +15,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use millrace_net::client::{
+use millrace_client::{
     error::{ClientError, Result},
     security::SecuritySettings,
 };
@@ -211,7 +211,7 @@ fn store(path: &Path, bytes: &[u8]) -> io::Result<()> {
 
 #[cfg(test)]
 mod tests {
-    use millrace_net::sink::{self, SinkOptions};
+    use millrace_client::sink::{self, SinkOptions};
 
     use super::*;
     use crate::{

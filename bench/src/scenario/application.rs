@@ -2,8 +2,8 @@
 
 use std::{collections::BTreeSet, ops::Range};
 
-use millrace_engine::text::escape_controls;
-use millrace_net::client::error::{ClientError, Result};
+use millrace_base::text::escape_controls;
+use millrace_client::error::{ClientError, Result};
 
 use super::{
     choices::{Assignment, Driver, Mode},

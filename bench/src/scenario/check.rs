@@ -1,6 +1,6 @@
 //! Whether the fields of a scenario go together.
 
-use millrace_net::client::error::Result;
+use millrace_client::error::Result;
 
 use super::{
     choices::{BatchAs, Driver, Mode},

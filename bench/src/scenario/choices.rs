@@ -64,7 +64,6 @@ pub enum Pacer {
 
 impl Pacer {
     /// How long before a record is due it is awake.
-    #[must_use]
     pub(crate) fn spin(self) -> Duration {
         Duration::from_micros(if self == Self::Spin { 100 } else { 0 })
     }
@@ -107,7 +106,6 @@ pub enum BatchAs {
 
 impl BatchAs {
     /// The driver that runs the real client.
-    #[must_use]
     pub(crate) fn driver(self) -> Driver {
         match self {
             Self::Java => Driver::Java,

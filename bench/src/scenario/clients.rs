@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use millrace_engine::text::split_setting;
-use millrace_net::client::{
+use millrace_base::text::split_setting;
+use millrace_client::{
     config::{ConsumerConfig, ProducerConfig},
     error::Result,
     other_clients::owner_of,

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 
-use millrace_engine::text::{shown_value, split_setting};
+use millrace_base::text::{shown_value, split_setting};
 
 use super::{
     choices::{Driver, Durability, Mode},

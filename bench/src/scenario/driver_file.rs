@@ -1,7 +1,7 @@
 //! Kafka driver files of the OpenMessaging Benchmark: the address, and topic and client settings.
 
-use millrace_engine::config::{SecurityProtocol, parse_properties};
-use millrace_net::client::{
+use millrace_base::config::{SecurityProtocol, parse_properties};
+use millrace_client::{
     config::{ConsumerConfig, ProducerConfig},
     error::Result,
     security::{ClientSecurity, PROTOCOL, SecuritySettings},

@@ -1,6 +1,6 @@
 //! The rules of a schedule of events.
 
-use millrace_net::client::error::Result;
+use millrace_client::error::Result;
 
 use super::{choices::Mode, fault::Fault, fields::Scenario};
 use crate::settings::first_broken;

@@ -5,8 +5,8 @@
 
 use std::{fmt, str::FromStr, time::Duration};
 
-use millrace_engine::text::escape_controls;
-use millrace_net::client::error::ClientError;
+use millrace_base::text::escape_controls;
+use millrace_client::error::ClientError;
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 
 use crate::{

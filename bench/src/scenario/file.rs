@@ -1,7 +1,7 @@
 //! A scenario as a TOML file.
 
-use millrace_engine::text::escape_controls;
-use millrace_net::client::error::{ClientError, Result};
+use millrace_base::text::escape_controls;
+use millrace_client::error::{ClientError, Result};
 use serde::{Deserialize, de::DeserializeOwned};
 
 use super::fields::Scenario;

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use millrace_engine::text::{escape_controls, split_setting};
-use millrace_net::client::{
+use millrace_base::text::{escape_controls, split_setting};
+use millrace_client::{
     error::{ClientError, Result},
     producer::Batching,
 };

@@ -2,8 +2,8 @@
 
 use std::{io::ErrorKind, path::Path};
 
-use millrace_engine::text::{self, FileKind, escape_controls, has_extension};
-use millrace_net::client::{
+use millrace_base::text::{self, FileKind, escape_controls, has_extension};
+use millrace_client::{
     error::{ClientError, Result},
     security::SecuritySettings,
 };

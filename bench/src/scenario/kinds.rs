@@ -17,7 +17,6 @@ impl Scenario {
     }
 
     /// When the measurement begins, since the start of the load.
-    #[must_use]
     pub(crate) fn warmup(&self) -> Duration {
         Duration::from_secs(self.warmup_s)
     }
@@ -74,7 +73,6 @@ impl Scenario {
     }
 
     /// Whether the load measures an application, by its replies or by its group.
-    #[must_use]
     pub(crate) fn has_application(&self) -> bool {
         !self.reply_topic.is_empty() || !self.watch_group.is_empty()
     }

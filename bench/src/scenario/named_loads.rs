@@ -1,7 +1,7 @@
 //! Named loads: sets of fields that a scenario measures one after another, as points of a sweep.
 
-use millrace_engine::text::{escape_controls, split_setting};
-use millrace_net::client::error::{ClientError, Result};
+use millrace_base::text::{escape_controls, split_setting};
+use millrace_client::error::{ClientError, Result};
 
 use super::{
     choices::Mode,
@@ -23,7 +23,7 @@ impl<'s> NamedLoads<'s> {
         self.0.iter().map(|it| it.0).collect()
     }
 
-    pub fn settings_of(&self, name: &str) -> Result<&Settings<'s>> {
+    pub(crate) fn settings_of(&self, name: &str) -> Result<&Settings<'s>> {
         self.0.iter().find(|it| it.0 == name).map(|it| &it.1).ok_or_else(|| {
             let advice = match &self.names()[..] {
                 [] => "this scenario has no named loads; use the scenario capacity".to_owned(),
@@ -34,11 +34,11 @@ impl<'s> NamedLoads<'s> {
     }
 
     /// Whether all of them set the field `key`.
-    pub fn set(&self, key: &str) -> bool {
+    pub(crate) fn set(&self, key: &str) -> bool {
         !self.0.is_empty() && self.0.iter().all(|load| load.1.iter().any(|it| it.0 == key))
     }
 
-    pub fn check(&self, point: &Scenario) -> Result<()> {
+    pub(crate) fn check(&self, point: &Scenario) -> Result<()> {
         first_broken(&[(
             self.0.is_empty() || point.is_shaped(),
             "a named load needs batch-records",

@@ -5,8 +5,8 @@
 
 use std::path::Path;
 
-use millrace_engine::config::nearest;
-use millrace_net::client::error::{ClientError, Result};
+use millrace_base::config::nearest;
+use millrace_client::error::{ClientError, Result};
 
 use super::{
     choices::Mode,

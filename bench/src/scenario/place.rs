@@ -5,7 +5,7 @@ use serde_json::Value;
 use crate::quantity::Parsed;
 
 #[derive(Clone, Debug, PartialEq)]
-pub enum Place {
+pub(crate) enum Place {
     Key,
     Header(String),
     Field(Path),
@@ -13,10 +13,10 @@ pub enum Place {
 
 /// The names and array indexes that lead to a field. Without any, it is the whole document.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct Path(Vec<String>);
+pub(crate) struct Path(Vec<String>);
 
 impl Place {
-    pub fn parse(text: &str) -> Parsed<Self> {
+    pub(crate) fn parse(text: &str) -> Parsed<Self> {
         match text.split_once(':').unwrap_or((text, "")) {
             ("" | "key", "") => Ok(Self::Key),
             ("header", name) if !name.is_empty() => Ok(Self::Header(name.to_owned())),
@@ -31,12 +31,12 @@ impl Place {
 
 impl Path {
     /// The field as text, if `json` has it.
-    pub fn text_in(&self, json: &[u8]) -> Option<String> {
+    pub(crate) fn text_in(&self, json: &[u8]) -> Option<String> {
         let mut document = serde_json::from_slice(json).ok()?;
         Some(self.field(&mut document)?.to_string())
     }
 
-    pub fn field<'v>(&self, document: &'v mut Value) -> Option<&'v mut Value> {
+    pub(crate) fn field<'v>(&self, document: &'v mut Value) -> Option<&'v mut Value> {
         self.0.iter().try_fold(document, |value, step| child(value, step))
     }
 }

@@ -3,11 +3,11 @@
 
 use std::path::Path;
 
-use millrace_engine::{
+use millrace_base::{
     config::{Property, parse_properties},
     text::{self, FileKind, escape_controls, split_setting},
 };
-use millrace_net::client::{
+use millrace_client::{
     config::ProducerConfig,
     error::{ClientError, Result},
 };

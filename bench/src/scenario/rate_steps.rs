@@ -2,8 +2,8 @@
 
 use std::{collections::BTreeSet, ops::Range, time::Duration};
 
-use millrace_engine::text::escape_controls;
-use millrace_net::client::error::{ClientError, Result};
+use millrace_base::text::escape_controls;
+use millrace_client::error::{ClientError, Result};
 use serde::{Deserialize, Serialize};
 
 use super::fields::Scenario;
@@ -34,17 +34,17 @@ fn totals(steps: &[Step]) -> (f64, f64) {
 }
 
 impl Timetable {
-    pub fn producers(&self) -> u32 {
+    pub(crate) fn producers(&self) -> u32 {
         self.arrivals.producers
     }
 
     /// The same schedule for a single producer.
-    pub fn merged(&self) -> Self {
+    pub(crate) fn merged(&self) -> Self {
         Self { arrivals: Arrivals { producers: 1, ..self.arrivals.clone() }, ..self.clone() }
     }
 
     /// The times of a producer's records, ascending.
-    pub fn of_producer(&self, producer: u32) -> impl Iterator<Item = Duration> + '_ {
+    pub(crate) fn of_producer(&self, producer: u32) -> impl Iterator<Item = Duration> + '_ {
         self.arrivals.of_producer(producer).map(|at| self.moved(at)).take_while(|at| *at < self.end)
     }
 

@@ -1,6 +1,6 @@
 //! The rules of the settings that describe the records.
 
-use millrace_net::client::error::Result;
+use millrace_client::error::Result;
 
 use super::{fields::Scenario, sizes::Sizes};
 use crate::{
@@ -9,10 +9,10 @@ use crate::{
 };
 
 /// The most keys that skewed keys are drawn from.
-pub const SKEWED_KEYS_MAX: u64 = 1_000_000;
+pub(crate) const SKEWED_KEYS_MAX: u64 = 1_000_000;
 
 /// Checks the settings that describe the records.
-pub fn validate(scenario: &Scenario) -> Result<()> {
+pub(crate) fn validate(scenario: &Scenario) -> Result<()> {
     first_broken(&[
         ((0.0..=1.0).contains(&scenario.random_bytes_ratio), "--random-bytes-ratio must be 0 to 1"),
         ((0.0..=10.0).contains(&scenario.key_skew), "--key-skew must be 0 to 10"),

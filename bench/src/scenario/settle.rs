@@ -3,8 +3,8 @@
 //! Invariant: in a settled load, no property overrides a field, so labels can be made from
 //! the fields.
 
-use millrace_engine::text::split_setting;
-use millrace_net::client::config::ProducerConfig;
+use millrace_base::text::split_setting;
+use millrace_client::config::ProducerConfig;
 
 use super::{
     choices::{BatchAs, Content, Mode},
@@ -14,10 +14,10 @@ use crate::quantity;
 
 /// A producer property that has replaced the value of its field.
 pub(super) struct Folded {
-    pub name: &'static str,
-    pub key: &'static str,
-    pub value: String,
-    pub replaced: String,
+    pub(crate) name: &'static str,
+    pub(crate) key: &'static str,
+    pub(crate) value: String,
+    pub(crate) replaced: String,
 }
 
 /// Removes the settings with these `names` from `list`, and returns the last one.

@@ -1,6 +1,6 @@
 //! The settings of a load whose batches and requests have a stated shape.
 
-use millrace_net::client::error::{ClientError, Result};
+use millrace_client::error::{ClientError, Result};
 
 use super::{
     choices::{Content, Driver, Mode},

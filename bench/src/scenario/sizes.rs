@@ -1,7 +1,7 @@
 //! The sizes of generated values: one size, or weighted ranges such as `200:70,1k-4k:25,64k:5`.
 
-use millrace_engine::text::escape_controls;
-use millrace_net::client::error::{ClientError, Result};
+use millrace_base::text::escape_controls;
+use millrace_client::error::{ClientError, Result};
 
 use super::{choices::Content, fields::Scenario};
 use crate::{
@@ -11,7 +11,7 @@ use crate::{
 };
 
 /// The length of the shortest JSON document that is generated.
-pub const JSON_BYTES_MIN: usize = 32;
+pub(crate) const JSON_BYTES_MIN: usize = 32;
 
 /// The most bytes of values that a distribution may need to have its rarest size once.
 const ROUND_BYTES_MAX: usize = 128 << 20;
@@ -25,7 +25,7 @@ struct Class {
 
 /// A distribution of sizes, with at least one class.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Sizes(Vec<Class>);
+pub(crate) struct Sizes(Vec<Class>);
 
 fn class(text: &str) -> Parsed<Class> {
     let (range, weight) = text.split_once(':').unwrap_or((text, "1"));
@@ -42,7 +42,7 @@ fn class(text: &str) -> Parsed<Class> {
 
 impl Sizes {
     /// Those of `scenario`; fails if they are malformed or too small for its payload.
-    pub fn of(scenario: &Scenario) -> Result<Self> {
+    pub(crate) fn of(scenario: &Scenario) -> Result<Self> {
         let (text, size) = (&scenario.record_sizes, scenario.record_size_bytes);
         let refused = |cause: &str| {
             let flag = if text.is_empty() {
@@ -81,18 +81,18 @@ impl Sizes {
         self.weight().div_ceil(self.0.iter().map(|it| it.weight).min().unwrap_or(1))
     }
 
-    pub fn mean(&self) -> usize {
+    pub(crate) fn mean(&self) -> usize {
         let weighted = self.0.iter().map(|it| it.least.midpoint(it.most).saturating_mul(it.weight));
         weighted.fold(0, usize::saturating_add) / self.weight()
     }
 
-    pub fn largest(&self) -> usize {
+    pub(crate) fn largest(&self) -> usize {
         self.0.iter().map(|it| it.most).max().unwrap_or(0)
     }
 
     /// The lengths of values of about `bytes` together, in random order. Each class gets its exact
     /// share, and its values are spread evenly over its range.
-    pub fn draw(&self, bytes: usize, random: &mut Random) -> Vec<usize> {
+    pub(crate) fn draw(&self, bytes: usize, random: &mut Random) -> Vec<usize> {
         let count = bytes.div_ceil(self.mean()).next_multiple_of(self.round());
         let mut lengths = Vec::with_capacity(count);
         for Class { least, most, weight } in &self.0 {

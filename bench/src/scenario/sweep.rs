@@ -2,11 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use millrace_engine::{
+use millrace_base::{
     config::topic_definition,
     text::{is_secret, split_setting},
 };
-use millrace_net::client::{
+use millrace_client::{
     config::{ConsumerConfig, ProducerConfig},
     error::{ClientError, Result},
     security::ClientSecurity,

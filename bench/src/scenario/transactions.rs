@@ -1,6 +1,6 @@
 //! The transaction settings of a scenario.
 
-use millrace_net::client::{error::Result, transaction::TransactionConfig};
+use millrace_client::{error::Result, transaction::TransactionConfig};
 
 use super::{
     choices::{Driver, Pacer},

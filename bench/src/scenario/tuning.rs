@@ -1,6 +1,6 @@
 //! The settings and the values that `millrace bench tune` explores.
 
-use millrace_net::client::error::{ClientError, Result};
+use millrace_client::error::{ClientError, Result};
 
 use super::{
     choices::{BatchAs, Content, Design, Mode},

@@ -4,8 +4,8 @@
 
 use std::{collections::BTreeMap, fmt::Display, rc::Rc};
 
-use millrace_engine::text::escape_controls;
-use millrace_net::client::error::{ClientError, Result};
+use millrace_base::text::escape_controls;
+use millrace_client::error::{ClientError, Result};
 use saphyr_parser::{Event, Parser, ScalarStyle};
 
 const EXPECTED_PAIRS: &str = "expected lines of `name: value`, with a space after the colon";
@@ -36,17 +36,17 @@ type Members = Vec<Option<Rc<str>>>;
 type Node = (usize, Option<Rc<str>>, Option<Members>);
 
 impl Entry {
-    pub fn name(&self) -> &str {
+    pub(crate) fn name(&self) -> &str {
         &self.name
     }
 
     /// The value, or what is wrong with it.
-    pub fn text(&self) -> std::result::Result<&str, String> {
+    pub(crate) fn text(&self) -> std::result::Result<&str, String> {
         self.value.as_deref().ok_or_else(|| "expected one value, not a list or a mapping".into())
     }
 
     /// The names and values of a mapping that has any, and only single values.
-    pub fn pairs(&self) -> Option<Vec<(&str, &str)>> {
+    pub(crate) fn pairs(&self) -> Option<Vec<(&str, &str)>> {
         let pairs = self.members.as_chunks().0.iter();
         let pairs = pairs.map(|[name, value]| Some((name.as_deref()?, value.as_deref()?)));
         pairs.collect::<Option<Vec<_>>>().filter(|it| !it.is_empty())
@@ -55,7 +55,7 @@ impl Entry {
 
 impl Document {
     /// Parses `text`; `origin` is its name, for errors.
-    pub fn parse(origin: &str, text: &str) -> Result<Self> {
+    pub(crate) fn parse(origin: &str, text: &str) -> Result<Self> {
         let mut document = Self { origin: origin.to_owned(), entries: Vec::new() };
         let mut nodes = document.nodes(text)?.into_iter();
         let mut lines = BTreeMap::new();
@@ -130,21 +130,21 @@ impl Document {
         Ok(nodes)
     }
 
-    pub fn entries(&self) -> &[Entry] {
+    pub(crate) fn entries(&self) -> &[Entry] {
         &self.entries
     }
 
-    pub fn get(&self, name: &str) -> Option<&Entry> {
+    pub(crate) fn get(&self, name: &str) -> Option<&Entry> {
         self.entries.iter().find(|entry| entry.name() == name)
     }
 
     /// One line about the whole file.
-    pub fn about(&self, text: impl Display) -> String {
+    pub(crate) fn about(&self, text: impl Display) -> String {
         escape_controls(&format!("{}: {text}", self.origin)).into_owned()
     }
 
     /// An error with the file, line and name of `entry`.
-    pub fn error(&self, entry: &Entry, cause: impl Display) -> ClientError {
+    pub(crate) fn error(&self, entry: &Entry, cause: impl Display) -> ClientError {
         self.error_at(entry.line, format!("{}: {cause}", entry.name))
     }
 

@@ -15,17 +15,17 @@ use crate::{
 /// Where a node listens.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Endpoint {
-    pub host: String,
-    pub controller_port: u16,
+    pub(crate) host: String,
+    pub(crate) controller_port: u16,
 }
 
 impl Endpoint {
     /// The ports after it are left to per-core listeners.
-    pub fn client_port(&self) -> u16 {
+    pub(crate) fn client_port(&self) -> u16 {
         self.controller_port.saturating_add(1)
     }
 
-    pub fn address(&self, port: u16) -> String {
+    pub(crate) fn address(&self, port: u16) -> String {
         let host = &self.host;
         if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") }
     }

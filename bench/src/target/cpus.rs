@@ -10,8 +10,8 @@ use std::{
     thread,
 };
 
-use millrace_engine::text::split_setting;
-use millrace_net::client::{allowed_cpus, keep_on};
+use millrace_base::text::split_setting;
+use millrace_client::{allowed_cpus, keep_on};
 
 use crate::{lineup::product_of, result::Lineup, secrets::target_parts};
 

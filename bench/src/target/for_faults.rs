@@ -1,6 +1,6 @@
 //! Which targets a scenario with faults or events can run on, and what their brokers need.
 
-use millrace_net::client::error::{ClientError, Result};
+use millrace_client::error::{ClientError, Result};
 
 use crate::{
     lineup::{NODES, product_of},

@@ -5,11 +5,11 @@
 
 use std::{io, path::Path, process::Command};
 
-use millrace_engine::{
+use millrace_base::{
     config::{check_setting_name, parse_properties},
     text::{self, FileKind, escape_controls},
 };
-use millrace_net::client::error::{ClientError, Result};
+use millrace_client::error::{ClientError, Result};
 
 use super::Settings;
 use crate::{

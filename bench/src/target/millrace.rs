@@ -2,11 +2,11 @@
 
 use std::{io, path::Path, process::Command};
 
-use millrace_engine::{
+use millrace_base::{
     config::check_setting_name,
     text::{self, FileKind, is_secret, split_setting},
 };
-use millrace_net::client::error::{ClientError, Result};
+use millrace_client::error::{ClientError, Result};
 
 use super::{BrokerLauncher, Settings};
 use crate::secrets::write_private;

@@ -20,7 +20,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use millrace_net::client::{
+use millrace_client::{
     admin::Admin,
     config::ClientConfig,
     error::{ClientError, Result},

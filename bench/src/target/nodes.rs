@@ -14,7 +14,7 @@ use std::{
     time::Duration,
 };
 
-use millrace_net::client::{admin::Admin, config::ClientConfig};
+use millrace_client::{admin::Admin, config::ClientConfig};
 use nix::{
     sys::signal::{Signal, kill},
     unistd::Pid,
@@ -148,13 +148,13 @@ impl LocalNodes {
     }
 
     /// The process IDs of the nodes' latest processes.
-    pub fn pids(&self) -> Vec<u32> {
+    pub(crate) fn pids(&self) -> Vec<u32> {
         (0..self.count()).map(|index| self.node(index).process.id()).collect()
     }
 
     /// The nodes' resident memory, with the CPU time and the context switches of all processes that
     /// they have had.
-    pub fn usage(&self) -> (Usage, u64) {
+    pub(crate) fn usage(&self) -> (Usage, u64) {
         let (mut usage, mut switches) = (Usage::default(), 0);
         for index in 0..self.count() {
             let mut node = self.node(index);

@@ -58,7 +58,7 @@ fn call<T: DeserializeOwned>(host: &Host, request: NodeRequest, go_on: GoOn<'_>)
 
 impl RemoteNodes {
     /// Starts a node on each of `hosts`.
-    pub fn start(
+    pub(crate) fn start(
         hosts: &[(Arc<Host>, String)],
         (product, millrace): (Product, &Path),
         settings: Settings<'_>,
@@ -89,12 +89,12 @@ impl RemoteNodes {
         Ok(Self { nodes, endpoints })
     }
 
-    pub fn places(&self) -> NodePlaces {
+    pub(crate) fn places(&self) -> NodePlaces {
         NodePlaces(self.nodes.iter().map(|it| it.1).zip(self.endpoints.clone()).collect())
     }
 
     /// The nodes at `places`, one on each of `hosts`.
-    pub fn at(places: NodePlaces, hosts: &[Arc<Host>]) -> Self {
+    pub(crate) fn at(places: NodePlaces, hosts: &[Arc<Host>]) -> Self {
         let node = |(host, (number, endpoint)): (&Arc<Host>, _)| ((host.clone(), number), endpoint);
         let (nodes, endpoints) = hosts.iter().zip(places.0).map(node).unzip();
         Self { nodes, endpoints }
@@ -161,7 +161,7 @@ pub(crate) struct HostedNodes {
 }
 
 impl HostedNodes {
-    pub fn serve(&mut self, request: NodeRequest) -> io::Result<Value> {
+    pub(crate) fn serve(&mut self, request: NodeRequest) -> io::Result<Value> {
         let node = |at: usize| self.nodes.get(at).ok_or_else(|| io::Error::other("no such node"));
         Ok(match request {
             NodeRequest::FreePort { address, taken } => json!(free_port(&address, &taken)?),
@@ -181,11 +181,11 @@ impl HostedNodes {
     }
 
     /// The node that runs as one of these processes.
-    pub fn among(&self, pids: &[u32]) -> Option<Arc<LocalNodes>> {
+    pub(crate) fn among(&self, pids: &[u32]) -> Option<Arc<LocalNodes>> {
         self.nodes.iter().find(|it| it.pids().iter().any(|pid| pids.contains(pid))).cloned()
     }
 
-    pub fn log_directories(&self) -> Vec<PathBuf> {
+    pub(crate) fn log_directories(&self) -> Vec<PathBuf> {
         self.nodes.iter().map(|it| it.log_directory()).collect()
     }
 }

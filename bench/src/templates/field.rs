@@ -8,7 +8,7 @@ use super::{
 use crate::{quantity::Parsed, scenario::Path};
 
 #[derive(Debug)]
-pub enum Field {
+pub(crate) enum Field {
     Text(Template),
     Encoded(Template, Box<dyn Encoder>),
     /// Generated from the schema, with the unique value in one field if replies are matched by it.
@@ -17,7 +17,11 @@ pub enum Field {
 
 impl Field {
     /// Records of a schema, whose field `unique` gets a UUID, or an ID if it is a number.
-    pub fn invented(encoder: Box<dyn Encoder>, unique: Option<&Path>, draw: &mut Draw) -> Self {
+    pub(crate) fn invented(
+        encoder: Box<dyn Encoder>,
+        unique: Option<&Path>,
+        draw: &mut Draw,
+    ) -> Self {
         let with = |path: &Path| {
             let as_uuid = (path.clone(), Placeholder::Uuid { kind: 0 });
             let as_id = (path.clone(), Placeholder::Id);
@@ -29,21 +33,21 @@ impl Field {
         Self::Invented(encoder, unique)
     }
 
-    pub fn has_id(&self) -> bool {
+    pub(crate) fn has_id(&self) -> bool {
         match self {
             Self::Text(template) | Self::Encoded(template, _) => template.has_id(),
             Self::Invented(_, unique) => matches!(unique, Some((_, Placeholder::Id))),
         }
     }
 
-    pub fn cases(&self) -> usize {
+    pub(crate) fn cases(&self) -> usize {
         match self {
             Self::Encoded(template, _) => template.cases(),
             Self::Text(_) | Self::Invented(..) => 1,
         }
     }
 
-    pub fn make(&self, draw: &mut Draw, out: &mut Made) -> Parsed<()> {
+    pub(crate) fn make(&self, draw: &mut Draw, out: &mut Made) -> Parsed<()> {
         out.text.clear();
         out.encoded = match self {
             Self::Text(template) => {
@@ -83,18 +87,18 @@ fn invent(
 
 /// A key, a value or a header of one record.
 #[derive(Clone, Debug, Default)]
-pub struct Made {
+pub(crate) struct Made {
     text: String,
     encoded: Option<Vec<u8>>,
 }
 
 impl Made {
     /// Before it was encoded.
-    pub fn text(&self) -> &str {
+    pub(crate) fn text(&self) -> &str {
         &self.text
     }
 
-    pub fn bytes(&self) -> &[u8] {
+    pub(crate) fn bytes(&self) -> &[u8] {
         self.encoded.as_deref().unwrap_or(self.text.as_bytes())
     }
 }

@@ -24,7 +24,7 @@ const LOW_BITS: u64 = (1 << 62) - 1;
 
 /// The secret of one load.
 #[derive(Clone, Copy, Debug)]
-pub struct Identity {
+pub(crate) struct Identity {
     secret: u64,
     first_id: u64,
 }
@@ -35,7 +35,7 @@ fn mix(number: u64) -> u64 {
 
 impl Identity {
     /// One that no other load has, whatever its seed.
-    pub fn fresh() -> Self {
+    pub(crate) fn fresh() -> Self {
         Self::new(RandomState::new().hash_one(0))
     }
 
@@ -57,7 +57,7 @@ impl Identity {
 
     /// The index of the record whose UUID or ID is anywhere in `bytes`. An ID may also be a
     /// big-endian number, as Kafka's `LongSerializer` writes it.
-    pub fn find(self, bytes: &[u8]) -> Option<u64> {
+    pub(crate) fn find(self, bytes: &[u8]) -> Option<u64> {
         let written = || {
             let numbers = bytes.split(|it| !it.is_ascii_digit()).filter(|it| it.len() == ID_DIGITS);
             numbers.filter_map(|it| self.of_id(str::from_utf8(it).ok()?.parse().ok()?)).next()

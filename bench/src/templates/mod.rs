@@ -13,8 +13,8 @@ mod template;
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use millrace_engine::text::escape_controls;
-use millrace_net::client::error::{ClientError, Result};
+use millrace_base::text::escape_controls;
+use millrace_client::error::{ClientError, Result};
 
 use self::{
     field::{Field, Made},
@@ -55,11 +55,11 @@ pub(crate) struct Record {
 }
 
 impl Record {
-    pub fn key(&self) -> Option<&[u8]> {
+    pub(crate) fn key(&self) -> Option<&[u8]> {
         self.key.as_ref().map(Made::bytes)
     }
 
-    pub fn value(&self) -> Option<&[u8]> {
+    pub(crate) fn value(&self) -> Option<&[u8]> {
         self.value.as_ref().map(Made::bytes)
     }
 }
@@ -90,7 +90,7 @@ fn field(
 
 impl Templates {
     /// Reads the files and schemas of `load`, and checks that they give valid records.
-    pub fn load(load: &Scenario, schemas: Option<&dyn Schemas>) -> Result<Self> {
+    pub(crate) fn load(load: &Scenario, schemas: Option<&dyn Schemas>) -> Result<Self> {
         let unique = load.match_places()?.map(|it| it.0);
         let Sources { key, value, headers, table } = Sources::read(load, unique.as_ref())?;
         let encoder = |flag: &str, subject: &str, message: &str| {
@@ -174,20 +174,20 @@ impl Templates {
     }
 
     /// Makes the record with `index` in the load that has `identity`.
-    pub fn make(&self, identity: Identity, index: u64, record: &mut Record) -> Result<()> {
+    pub(crate) fn make(&self, identity: Identity, index: u64, record: &mut Record) -> Result<()> {
         self.fill(draw(identity, self.seed, index), record).map_err(|(part, _)| {
             ClientError::invalid(format!("the {part} of record {index} does not fit its schema"))
         })
     }
 
     /// Whether any part of a record has its ID.
-    pub fn have_id(&self) -> bool {
+    pub(crate) fn have_id(&self) -> bool {
         let headers = self.headers.iter().map(|it| &it.1);
         self.key.iter().chain(&self.value).chain(headers).any(Field::has_id)
     }
 
     /// The names and values of the headers of `record`.
-    pub fn headers<'r>(&'r self, record: &'r Record) -> Vec<(&'r [u8], Option<&'r [u8]>)> {
+    pub(crate) fn headers<'r>(&'r self, record: &'r Record) -> Vec<(&'r [u8], Option<&'r [u8]>)> {
         let named = self.headers.iter().zip(&record.headers);
         named.map(|((name, _), made)| (name.as_bytes(), Some(made.bytes()))).collect()
     }
@@ -202,12 +202,12 @@ impl Templates {
     }
 
     /// Some values, from which their mean size follows.
-    pub fn sample_values(&self) -> Result<Vec<Vec<u8>>> {
+    pub(crate) fn sample_values(&self) -> Result<Vec<Vec<u8>>> {
         Ok(self.first(CHECKED)?.iter().filter_map(|it| Some(it.value()?.to_vec())).collect())
     }
 
     /// The first `count` records for a terminal, before they are encoded.
-    pub fn preview(&self, count: usize) -> Result<Vec<String>> {
+    pub(crate) fn preview(&self, count: usize) -> Result<Vec<String>> {
         let mut lines = Vec::new();
         for (number, record) in (1..).zip(self.first(count)?) {
             lines.push(format!("Record {number}"));

@@ -3,8 +3,8 @@
 use std::{fmt::Write, time::Duration};
 
 use jiff::tz::Offset;
-use millrace_engine::text::utc;
-use millrace_net::client::murmur2::murmur2;
+use millrace_base::text::utc;
+use millrace_client::murmur2::murmur2;
 
 use super::Identity;
 use crate::{quantity::Parsed, random::Random};
@@ -13,19 +13,19 @@ const KNOWN: &str = "expected {{seq}}, {{uuid}}, {{id}}, {{time}}, {{number 1 10
     {{choice a,b,c}} or {{csv COLUMN}}";
 
 /// What the placeholders of one record are made from.
-pub struct Draw {
-    pub identity: Identity,
+pub(crate) struct Draw {
+    pub(crate) identity: Identity,
     /// The record's place in its load, from 0.
-    pub index: u64,
+    pub(crate) index: u64,
     /// The time since 1970.
-    pub now: Duration,
-    pub random: Random,
+    pub(crate) now: Duration,
+    pub(crate) random: Random,
     /// Whether choices come in turn and numbers are at their bounds, so that a check meets all.
-    pub is_check: bool,
+    pub(crate) is_check: bool,
 }
 
 #[derive(Debug)]
-pub enum Placeholder {
+pub(crate) enum Placeholder {
     Sequence {
         first: i64,
     },
@@ -53,7 +53,7 @@ pub enum Placeholder {
 
 impl Placeholder {
     /// Reads what stands between the braces. A column has no cells yet.
-    pub fn parse(inside: &str) -> Parsed<Self> {
+    pub(crate) fn parse(inside: &str) -> Parsed<Self> {
         let inside = inside.trim();
         let (name, rest) = inside.split_once(char::is_whitespace).unwrap_or((inside, ""));
         Ok(match (name, rest.trim()) {
@@ -86,19 +86,19 @@ impl Placeholder {
     }
 
     /// Whether JSON needs quotes around it.
-    pub fn is_string(&self) -> bool {
+    pub(crate) fn is_string(&self) -> bool {
         matches!(self, Self::Uuid { .. } | Self::IsoTime)
     }
 
     /// How many records a check needs to meet all its cases.
-    pub fn cases(&self) -> usize {
+    pub(crate) fn cases(&self) -> usize {
         match self {
             Self::Choice(all) | Self::Column { cells: all, .. } => all.len(),
             _ => 2,
         }
     }
 
-    pub fn push(&self, draw: &mut Draw, out: &mut String) {
+    pub(crate) fn push(&self, draw: &mut Draw, out: &mut String) {
         let in_turn = |count: usize| usize::try_from(draw.index % count as u64).unwrap_or(0);
         let _a_string_takes_all = match self {
             Self::Sequence { first } => {

@@ -2,7 +2,7 @@
 
 use std::fmt::Debug;
 
-use millrace_net::client::registry::Frame;
+use millrace_client::registry::Frame;
 
 /// A schema registry. Each error is a clause for a person.
 pub trait Schemas: Debug + Send + Sync {

@@ -2,8 +2,8 @@
 
 use std::path::Path;
 
-use millrace_engine::text::{self, FileKind, escape_controls};
-use millrace_net::client::error::{ClientError, Result};
+use millrace_base::text::{self, FileKind, escape_controls};
+use millrace_client::error::{ClientError, Result};
 
 use super::{table::Table, template::columns};
 use crate::{
@@ -19,12 +19,12 @@ const UNIQUE: &str = "{{uuid}}";
 const EXTENSIONS: [&str; 7] = ["json", "txt", "xml", "tmpl", "tpl", "template", "mustache"];
 
 /// A template's text, and what an error calls it.
-pub struct Source {
+pub(crate) struct Source {
     origin: String,
-    pub text: String,
+    pub(crate) text: String,
 }
 
-pub fn refusal(origin: &str, cause: &str) -> ClientError {
+pub(crate) fn refusal(origin: &str, cause: &str) -> ClientError {
     ClientError::invalid(escape_controls(&format!("{origin}: {cause}")))
 }
 
@@ -47,7 +47,7 @@ impl Source {
         Self { origin: "--match".to_owned(), text: UNIQUE.to_owned() }
     }
 
-    pub fn refusal(&self, cause: &str) -> ClientError {
+    pub(crate) fn refusal(&self, cause: &str) -> ClientError {
         refusal(&self.origin, cause)
     }
 }
@@ -57,16 +57,16 @@ fn read(flag: &str, file: &str, kind: FileKind) -> Result<String> {
 }
 
 /// All templates of a load, and the columns that they name.
-pub struct Sources {
-    pub key: Option<Source>,
-    pub value: Option<Source>,
-    pub headers: Vec<(String, Source)>,
-    pub table: Table,
+pub(crate) struct Sources {
+    pub(crate) key: Option<Source>,
+    pub(crate) value: Option<Source>,
+    pub(crate) headers: Vec<(String, Source)>,
+    pub(crate) table: Table,
 }
 
 impl Sources {
     /// Adds the key or the header that is to be `unique`, unless the load has its own.
-    pub fn read(load: &Scenario, unique: Option<&Place>) -> Result<Self> {
+    pub(crate) fn read(load: &Scenario, unique: Option<&Place>) -> Result<Self> {
         let needs_key = unique == Some(&Place::Key) && load.key_schema.is_empty();
         let key = Source::of_flag("--key-template", &load.key_template)?;
         let key = key.or(needs_key.then(Source::unique));

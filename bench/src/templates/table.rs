@@ -12,14 +12,14 @@ const TITLE_ROWS_MAX: usize = 20;
 
 /// The wanted columns of the rows after the header. There is at least one row.
 #[derive(Debug, Default)]
-pub struct Table {
+pub(crate) struct Table {
     names: Vec<String>,
     rows: Vec<Row>,
 }
 
 impl Table {
     /// An error may start with `line N`, and quotes no cell but those of the header.
-    pub fn parse(text: &str, separator: Separator, wanted: &[&str]) -> Parsed<Self> {
+    pub(crate) fn parse(text: &str, separator: Separator, wanted: &[&str]) -> Parsed<Self> {
         let mut all = rows(text, separator).map(|row| row.map(trimmed));
         let mut top = all.by_ref().take(TITLE_ROWS_MAX).flatten();
         let Some((places, header)) = top.find_map(|it| Some((places(&it.cells, wanted)?, it)))
@@ -61,13 +61,13 @@ impl Table {
     }
 
     /// Each cell of a wanted column, with its line.
-    pub fn column(&self, name: &str) -> impl Iterator<Item = (u64, &str)> {
+    pub(crate) fn column(&self, name: &str) -> impl Iterator<Item = (u64, &str)> {
         let at = self.names.iter().position(|it| it == name);
         self.rows.iter().filter_map(move |row| Some((row.line, row.cells[at?].as_str())))
     }
 
     /// The line of the row that the record with `index` gets.
-    pub fn line_of(&self, index: usize) -> Option<u64> {
+    pub(crate) fn line_of(&self, index: usize) -> Option<u64> {
         Some(self.rows[index.checked_rem(self.rows.len())?].line)
     }
 }

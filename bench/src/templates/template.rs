@@ -17,7 +17,7 @@ enum Part {
 
 /// A template that is ready to give records.
 #[derive(Debug)]
-pub struct Template(Vec<Part>);
+pub(crate) struct Template(Vec<Part>);
 
 /// How a placeholder's text is written.
 #[derive(Clone, Copy, PartialEq)]
@@ -59,7 +59,7 @@ fn close(text: &str) -> Option<(&str, &str)> {
 }
 
 /// The columns of the CSV file that `text` names.
-pub fn columns(text: &str) -> Parsed<Vec<String>> {
+pub(crate) fn columns(text: &str) -> Parsed<Vec<String>> {
     let name = |part| match part {
         Part::Placeholder(Placeholder::Column { name, .. }) => Some(name),
         _ => None,
@@ -108,7 +108,7 @@ impl Context {
 
 impl Template {
     /// Text in which nothing is escaped.
-    pub fn plain(text: &str, table: &Table) -> Parsed<Self> {
+    pub(crate) fn plain(text: &str, table: &Table) -> Parsed<Self> {
         let mut parts = parts(text)?;
         for part in &mut parts {
             if let Part::Placeholder(it) = part {
@@ -120,7 +120,7 @@ impl Template {
 
     /// JSON, which `draw` is used to check. A template of several lines loses its indentation, as a
     /// serializer would send it.
-    pub fn json(text: &str, table: &Table, draw: &mut Draw) -> Parsed<Self> {
+    pub(crate) fn json(text: &str, table: &Table, draw: &mut Draw) -> Parsed<Self> {
         let written = Self::json_as(text, table, false)?;
         let mut sample = String::new();
         written.push(draw, &mut sample);
@@ -164,7 +164,7 @@ impl Template {
     }
 
     /// JSON if `text` starts as an object, or is a valid array or string. Otherwise plain text.
-    pub fn guessed(text: &str, table: &Table, draw: &mut Draw) -> Parsed<Self> {
+    pub(crate) fn guessed(text: &str, table: &Table, draw: &mut Draw) -> Parsed<Self> {
         let starts_object = |it: &[u8]| it.starts_with(b"{") && !it.starts_with(b"{{");
         match text.trim_start().as_bytes() {
             start if starts_object(start) => Self::json(text, table, draw),
@@ -178,17 +178,17 @@ impl Template {
         }
     }
 
-    pub fn has_id(&self) -> bool {
+    pub(crate) fn has_id(&self) -> bool {
         self.0.iter().any(|it| matches!(it, Part::Placeholder(Placeholder::Id)))
     }
 
     /// How many records a check needs to meet every choice and every row.
-    pub fn cases(&self) -> usize {
+    pub(crate) fn cases(&self) -> usize {
         let cases = |part: &Part| if let Part::Placeholder(it) = part { it.cases() } else { 1 };
         self.0.iter().map(cases).max().unwrap_or(1)
     }
 
-    pub fn push(&self, draw: &mut Draw, out: &mut String) {
+    pub(crate) fn push(&self, draw: &mut Draw, out: &mut String) {
         for part in &self.0 {
             match part {
                 Part::Text(text) => out.push_str(text),

@@ -16,7 +16,7 @@ const SECONDS: u32 = 70;
 const ROWS: i32 = 12;
 
 /// How a made-up broker behaves.
-pub struct Habits {
+pub(crate) struct Habits {
     pub name: &'static str,
     /// Typical latency.
     pub median_us: f64,
@@ -28,16 +28,16 @@ pub struct Habits {
     pub is_local: bool,
 }
 
-pub const STEADY: Habits = Habits {
+pub(crate) const STEADY: Habits = Habits {
     name: "steady",
     median_us: 380.0,
     pause: (47, 160_000.0),
     cpu_us: 6.0,
     is_local: true,
 };
-pub const SPIKY: Habits =
+pub(crate) const SPIKY: Habits =
     Habits { name: "spiky", median_us: 950.0, pause: (9, 45_000.0), cpu_us: 31.0, is_local: true };
-pub const REMOTE: Habits = Habits {
+pub(crate) const REMOTE: Habits = Habits {
     name: "broker-7.storage.example:9092",
     median_us: 700.0,
     pause: (23, 90_000.0),
@@ -46,7 +46,7 @@ pub const REMOTE: Habits = Habits {
 };
 
 /// A run of such brokers.
-pub fn run(seed: u64, habits: &[Habits]) -> RunResult {
+pub(crate) fn run(seed: u64, habits: &[Habits]) -> RunResult {
     let mut random = Random::new(seed);
     let targets = habits.iter().map(|it| target(it, &mut random)).collect();
     let facts = [("kernel", "none: sample data"), ("cpu", "none: sample data"), ("memory", "0 B")];
@@ -73,7 +73,7 @@ pub fn run(seed: u64, habits: &[Habits]) -> RunResult {
 }
 
 /// The same run after its schedule was not held.
-pub fn invalid(mut run: RunResult) -> RunResult {
+pub(crate) fn invalid(mut run: RunResult) -> RunResult {
     let reason =
         "the requested rate was not sustained: 4.2 % of records were sent more than 10 ms late";
     run.valid = false;

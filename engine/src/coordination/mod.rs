@@ -9,12 +9,12 @@ pub(crate) mod record;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Now {
     /// Milliseconds on a clock that never goes back. Timeouts use it.
-    pub monotonic_ms: u64,
+    pub(crate) monotonic_ms: u64,
     /// Milliseconds since the Unix epoch. Times that must survive a restart use it.
-    pub wall_ms: i64,
+    pub(crate) wall_ms: i64,
     /// The part of `wall_ms` that expiry ignores: jumps of the system clock, and the time for which
     /// the other nodes of a cluster would keep the state longer.
-    pub jumped_ms: i64,
+    pub(crate) jumped_ms: i64,
 }
 
 /// Identifies a request that waits for its response. The caller of a coordinator chooses it.

@@ -28,9 +28,9 @@ pub struct Actions {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Rebalance {
     /// The group's ID.
-    pub group: String,
+    pub(crate) group: String,
     /// The generation or the assignment epoch.
-    pub generation: i32,
+    pub(crate) generation: i32,
     /// The number of members.
-    pub members: usize,
+    pub(crate) members: usize,
 }

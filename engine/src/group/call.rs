@@ -284,18 +284,17 @@ pub struct DescribedMember {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Listed {
     /// The group's id.
-    pub group: String,
+    pub(crate) group: String,
     /// What kind of group it is; empty for one that only has offsets.
-    pub protocol_type: String,
+    pub(crate) protocol_type: String,
     /// The protocol by which its members join.
-    pub group_type: GroupType,
+    pub(crate) group_type: GroupType,
     /// Its state.
-    pub state: State,
+    pub(crate) state: State,
 }
 
 /// A group of any type in a list, with Kafka's names for its type and state.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Listing {
     /// The group's ID.
     pub group: String,
@@ -309,7 +308,7 @@ pub struct Listing {
 
 /// The protocols by which members join a group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum GroupType {
+pub(crate) enum GroupType {
     /// JoinGroup and SyncGroup: the members assign.
     Classic,
     /// ConsumerGroupHeartbeat: the coordinator assigns (KIP-848).
@@ -318,11 +317,10 @@ pub enum GroupType {
 
 impl GroupType {
     /// Both.
-    pub const ALL: [Self; 2] = [Self::Classic, Self::Consumer];
+    pub(crate) const ALL: [Self; 2] = [Self::Classic, Self::Consumer];
 
     /// Kafka's name, which tools print and filter by.
-    #[must_use]
-    pub fn name(self) -> &'static str {
+    pub(crate) fn name(self) -> &'static str {
         match self {
             Self::Classic => "classic",
             Self::Consumer => "consumer",
@@ -388,8 +386,7 @@ pub enum Refusal {
 impl Refusal {
     /// Whether all that it says is to join. That is right whatever a power cut takes back, so it
     /// need not wait for the log.
-    #[must_use]
-    pub fn is_to_join(&self) -> bool {
+    pub(crate) fn is_to_join(&self) -> bool {
         matches!(self, Self::MemberIdRequired(_) | Self::RebalanceInProgress)
     }
 

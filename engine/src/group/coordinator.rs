@@ -14,7 +14,7 @@ use super::{
     actions::{Actions, Rebalance},
     call::{
         Call, CommitOffsets, Committed, DeleteOffsets, FetchOffsets, GroupResponse, Join, Leave,
-        Listing, Refusal,
+        Refusal,
         consumer::{HeartbeatRequest, HeartbeatResponse, epoch},
     },
     context::Context,
@@ -83,7 +83,7 @@ impl Coordinator {
     ///
     /// # Errors
     /// The record is not what Kafka or this coordinator writes; nothing has changed.
-    pub fn replay(&mut self, key: &[u8], value: Option<&[u8]>) -> Result<(), RecordError> {
+    pub(crate) fn replay(&mut self, key: &[u8], value: Option<&[u8]>) -> Result<(), RecordError> {
         let stored = record::parse(key, value)?;
         let id = match &stored {
             Stored::Offset { group, .. }
@@ -123,7 +123,7 @@ impl Coordinator {
     ///
     /// # Errors
     /// As [`Coordinator::replay`].
-    pub fn replay_in_transaction(
+    pub(crate) fn replay_in_transaction(
         &mut self,
         producer: ProducerId,
         key: &[u8],
@@ -142,7 +142,7 @@ impl Coordinator {
     }
 
     /// Takes the marker that ends the transaction of `producer`, during the replay or later.
-    pub fn end_transaction(&mut self, producer: ProducerId, outcome: Marker) {
+    pub(crate) fn end_transaction(&mut self, producer: ProducerId, outcome: Marker) {
         for id in self.pending.remove(&producer).unwrap_or_default() {
             let Some(entry) = self.groups.get_mut(&id) else { continue };
             entry.offsets.end_transaction(&id, producer, outcome);
@@ -250,7 +250,8 @@ impl Coordinator {
         Ok(Some(answer))
     }
 
-    pub(super) fn listings(&self) -> Vec<Listing> {
+    #[cfg(test)]
+    pub(super) fn listings(&self) -> Vec<super::call::Listing> {
         self.groups.values().map(Entry::listing).collect()
     }
 
@@ -481,8 +482,7 @@ impl Coordinator {
     }
 
     /// When [`Coordinator::wake`] has something to do, in monotonic ms; `None` for never.
-    #[must_use]
-    pub fn wake_at_ms(&self) -> Option<u64> {
+    pub(crate) fn wake_at_ms(&self) -> Option<u64> {
         let deadline = self.deadlines.first().map(|(at_ms, _)| *at_ms);
         let look = (!self.groups.is_empty()).then_some(self.next_expiry_check_ms);
         let deletion = (!self.deletions.is_empty() || !self.deleted_groups.is_empty()).then_some(0);
@@ -491,7 +491,7 @@ impl Coordinator {
 
     /// Does what is due: members whose sessions are over go, rebalances end, offsets expire.
     /// One call does a limited amount of work, and the rest stays due.
-    pub fn wake(&mut self, now: Now) -> Actions {
+    pub(crate) fn wake(&mut self, now: Now) -> Actions {
         let mut out = Actions::default();
         let due = self.deadlines.extract_if(..(now.monotonic_ms + 1, String::new()), |_| true);
         let due: Vec<_> = due.take(GROUPS_PER_STEP).collect();

@@ -55,8 +55,7 @@ impl Memory {
     }
 
     /// What all members take now, in bytes.
-    #[must_use]
-    pub fn held_bytes(&self) -> usize {
+    pub(crate) fn held_bytes(&self) -> usize {
         self.held_bytes.get()
     }
 

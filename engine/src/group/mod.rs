@@ -36,17 +36,15 @@ mod topics;
 mod values;
 mod work;
 
+pub(crate) use self::work::search::check_expression;
 pub use self::{
     actions::{Actions, Rebalance},
     coordinator::Coordinator,
     memory::Memory,
-    request::{GroupExists, GroupRequest, ListGroups},
+    request::{GroupExists, GroupRequest},
     state::State,
     topics::{GroupTimes, KnownTopic, Topics},
-    work::{
-        Done, Work,
-        search::{check_expression, matcher},
-    },
+    work::{Done, Work, search::matcher},
 };
 pub use crate::{
     config::CoordinatorConfig as Settings,

@@ -1,11 +1,7 @@
 //! Requests that have their own type of response. Unlike a [`Call`](super::call::Call), such a
 //! request never waits for other members.
 
-use super::{
-    actions::Actions,
-    call::{Listing, Refusal},
-    coordinator::Coordinator,
-};
+use super::{actions::Actions, call::Refusal, coordinator::Coordinator};
 use crate::coordination::Now;
 
 /// A request to a group coordinator.
@@ -34,26 +30,8 @@ pub trait GroupRequest: Send + Sync + 'static {
     }
 }
 
-/// ListGroups: the groups of one coordinator, of all types.
-#[derive(Clone, Copy, Debug)]
-pub struct ListGroups;
-
-impl GroupRequest for ListGroups {
-    type Response = Vec<Listing>;
-
-    fn serve(
-        self,
-        coordinator: &mut Coordinator,
-        _: Now,
-        _: &mut Actions,
-    ) -> Result<Vec<Listing>, Refusal> {
-        Ok(coordinator.listings())
-    }
-}
-
 /// Asks whether a group of any type has this ID.
 #[derive(Clone, Debug, Default)]
-#[non_exhaustive]
 pub struct GroupExists {
     /// The group's ID.
     pub group: String,

@@ -21,17 +21,6 @@ pub enum State {
 }
 
 impl State {
-    /// All of them.
-    pub const ALL: [Self; 7] = [
-        Self::Empty,
-        Self::PreparingRebalance,
-        Self::CompletingRebalance,
-        Self::Assigning,
-        Self::Reconciling,
-        Self::Stable,
-        Self::Dead,
-    ];
-
     /// Kafka's name, which tools print and filter by.
     #[must_use]
     pub fn name(self) -> &'static str {

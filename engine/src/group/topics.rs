@@ -25,9 +25,9 @@ pub struct KnownTopic {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct GroupTimes {
     /// `consumer.session.timeout.ms`: how long a silent member is kept.
-    pub session_timeout_ms: i32,
+    pub(crate) session_timeout_ms: i32,
     /// `consumer.heartbeat.interval.ms`: how often members are asked to speak.
-    pub heartbeat_interval_ms: i32,
+    pub(crate) heartbeat_interval_ms: i32,
 }
 
 /// The topics of the cluster at one time, and what was set for single groups by then.

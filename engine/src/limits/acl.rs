@@ -1,39 +1,30 @@
 //! The limits of ACLs and SCRAM credentials.
 
-use super::{METADATA_FRAME_BYTES_MAX, METADATA_GROUP_BYTES, PEER_FRAME_BYTES_MAX};
+use super::{
+    ACL_AVERAGE_BYTES, ACL_TOTAL_BYTES_MAX, ACLS_RAISED_MAX, METADATA_FRAME_BYTES_MAX,
+    METADATA_GROUP_BYTES, PEER_FRAME_BYTES_MAX,
+};
 
 /// The default limit on the ACLs of a cluster.
-pub const ACLS_MAX: usize = 100_000;
-
-/// The resource names, principals and hosts of all ACLs together, in bytes.
-pub const ACL_TOTAL_BYTES_MAX: usize = 16 << 20;
-
-/// The highest value of `millrace.max.acls`.
-pub(crate) const ACLS_RAISED_MAX: usize = 400_000;
-
-/// The names may take this many bytes for each ACL that the setting allows, if that is more.
-pub(crate) const ACL_AVERAGE_BYTES: usize = 72;
-
-/// The resource name, the principal or the host of one ACL, in bytes.
-pub const ACL_TEXT_BYTES_MAX: usize = 4096;
+pub(crate) const ACLS_MAX: usize = 100_000;
 
 /// The filters of one DeleteAcls request that name no resource. Each is compared with every ACL.
-pub const ACL_SCANS_MAX: usize = 100;
+pub(crate) const ACL_SCANS_MAX: usize = 100;
 
 /// The ACLs or credentials that one request changes, as in Kafka.
-pub const SECURITY_CHANGES_MAX: usize = 10_000;
+pub(crate) const SECURITY_CHANGES_MAX: usize = 10_000;
 
 /// The metadata records of those changes, in bytes.
-pub const SECURITY_CHANGES_BYTES_MAX: usize = 2 << 20;
+pub(crate) const SECURITY_CHANGES_BYTES_MAX: usize = 2 << 20;
 
 /// The default limit on SCRAM credentials. A user has one for each mechanism.
-pub const SCRAM_CREDENTIALS_MAX: usize = 50_000;
+pub(crate) const SCRAM_CREDENTIALS_MAX: usize = 50_000;
 
 /// The name of a user with a SCRAM credential, in bytes.
-pub const SCRAM_USER_BYTES_MAX: usize = 1024;
+pub(crate) const SCRAM_USER_BYTES_MAX: usize = 1024;
 
 /// The salt or a key of a SCRAM credential, in bytes.
-pub const SCRAM_FIELD_BYTES_MAX: usize = 256;
+pub(crate) const SCRAM_FIELD_BYTES_MAX: usize = 256;
 
 /// The record of a SCRAM credential without its name, salt and keys, in bytes.
 pub(crate) const SCRAM_RECORD_BYTES: usize = 32;

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 /// The largest frame between nodes. A metadata snapshot travels in one frame.
-pub const PEER_FRAME_BYTES_MAX: usize = 256 << 20;
+pub(crate) const PEER_FRAME_BYTES_MAX: usize = 256 << 20;
 
 /// The clocks of two nodes count as equal if they differ by at most this.
 pub(crate) const CLOCK_TOLERANCE_MS: u64 = 60_000;
@@ -21,10 +21,10 @@ pub(crate) const FULL_FOLLOWER_POLL: Duration = Duration::from_millis(500);
 pub(crate) const DELETION_CATCH_UP: Duration = Duration::from_secs(10);
 
 /// The leader epochs and partition epochs that a recovery of the quorum skips.
-pub const QUORUM_RECOVERY_EPOCHS: i32 = 100_000;
+pub(crate) const QUORUM_RECOVERY_EPOCHS: i32 = 100_000;
 
 /// The terms, entries, metadata versions and producer IDs that it skips.
-pub const QUORUM_RECOVERY_NUMBERS: u64 = 1_000_000_000;
+pub(crate) const QUORUM_RECOVERY_NUMBERS: u64 = 1_000_000_000;
 
 /// How long a recovered node listens for the old quorum before the recovery takes effect.
 pub(crate) const RECOVERY_DELAY: Duration = Duration::from_secs(2);
@@ -41,7 +41,7 @@ pub(crate) const QUORUM_CHECKPOINT_PAUSE: Duration = Duration::from_secs(1);
 pub(crate) const ADMIN_TURN_MAX: Duration = Duration::from_secs(1);
 
 /// The bytes of an incomplete frame that may stay in the shared receive buffers.
-pub const PEER_PINNED_BYTES_MAX: usize = 256 << 10;
+pub(crate) const PEER_PINNED_BYTES_MAX: usize = 256 << 10;
 
 /// The record bytes in one frame, unless a batch is larger. A follower reads such a frame in place.
 pub(crate) const PEER_FRAME_RECORD_BYTES: usize = PEER_PINNED_BYTES_MAX / 2;
@@ -53,7 +53,7 @@ pub(crate) const DERIVED_CHECKSUM_BYTES_MIN: usize = 8 << 10;
 pub const PEER_CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The pause before a node connects to a peer again.
-pub const PEER_RECONNECT_PAUSE: Duration = Duration::from_millis(50);
+pub(crate) const PEER_RECONNECT_PAUSE: Duration = Duration::from_millis(50);
 
 /// The longest cluster ID.
 pub(crate) const CLUSTER_ID_BYTES_MAX: usize = 255;
@@ -69,12 +69,6 @@ pub(crate) const LOCAL_FOUNDING_DELAY: Duration = PEER_RECONNECT_PAUSE.saturatin
 /// How much longer it waits for each silent voter that is listed before it.
 pub(crate) const FOUNDING_STAGGER: Duration = Duration::from_secs(2);
 
-/// A link that delivers no frame, and no part of a long one, for this long is closed.
-pub const PEER_IDLE_MS: u64 = 5_000;
-
-/// Connections that the peer listener serves at a time, per thread.
-pub const PEER_CONNECTIONS_MAX: usize = 4_096;
-
 /// The memory of the Kafka clients of the controller listener: this much for those that have
 /// authenticated, and as much for the others.
 pub const CONTROLLER_CLIENTS_BYTES: usize = 2 << 20;
@@ -83,13 +77,13 @@ pub const CONTROLLER_CLIENTS_BYTES: usize = 2 << 20;
 pub const CONTROLLER_REQUEST_BYTES_MAX: usize = 4 << 10;
 
 /// Requests that may be in progress or queued on one control link.
-pub const PEER_REQUESTS_MAX: usize = 256;
+pub(crate) const PEER_REQUESTS_MAX: usize = 256;
 
 /// The interval of heartbeats between nodes, and of the replication checks of a shard.
 pub const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The controller gives leadership only to a node that answered a heartbeat within this time.
-pub const RECENTLY_HEARD: Duration = Duration::from_secs(1);
+pub(crate) const RECENTLY_HEARD: Duration = Duration::from_secs(1);
 
 /// The controller fences a broker for its silence only if most voters answered within this time.
 /// Otherwise the controller itself may be the one that is cut off.
@@ -172,27 +166,12 @@ pub const SICK_DISCONNECT_INTERVAL: Duration = Duration::from_secs(1);
 /// The interval at which a node checks its free disk space, and applies retention if it is full.
 pub const SPACE_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The logs leave one part in this many of a file system free.
-pub(crate) const HEADROOM_SHARE: u64 = 16;
-
-/// The least and the most that they leave free.
-pub(crate) const HEADROOM_BYTES: (u64, u64) = (4 << 20, 128 << 20);
-
-/// A copy of a partition leaves one more part in this many of a file system free.
-pub(crate) const COPY_RESERVE_SHARE: u64 = 20;
-
-/// A small copy instead leaves this many times its own size, so that it fits on a fuller disk.
-pub(crate) const COPY_RESERVE_TIMES: u64 = 100;
-
-/// The largest size of a reserve file.
-pub(crate) const RESERVE_FILE_BYTES_MAX: u64 = 16 << 20;
-
 /// The most time that counts between two readings of the failure detector's clock. A stall of the
 /// node itself therefore makes no peer look silent.
-pub const CLOCK_STEP_MAX: Duration = Duration::from_millis(150);
+pub(crate) const CLOCK_STEP_MAX: Duration = Duration::from_millis(150);
 
 /// The range of the quorum's election timeout in milliseconds. The upper end is also the lease.
-pub const ELECTION_TIMEOUT_MS: (u64, u64) = (1_100, 1_400);
+pub(crate) const ELECTION_TIMEOUT_MS: (u64, u64) = (1_100, 1_400);
 
 /// The time that an election gets doubles with each failure, up to this and a random part.
 pub(crate) const ELECTION_BACKOFF_MAX: Duration = Duration::from_secs(8);
@@ -204,33 +183,29 @@ pub(crate) const VOTE_WAIT: Duration = Duration::from_secs(60);
 pub(crate) const QUORUM_APPENDS_PER_WRITE: usize = 4;
 
 /// The interval of the quorum leader's heartbeats, in milliseconds.
-pub const QUORUM_HEARTBEAT_MS: u64 = 250;
+pub(crate) const QUORUM_HEARTBEAT_MS: u64 = 250;
 
 /// Half of the lease of the quorum's leader. A heartbeat's response may take all of it.
 pub(crate) const QUORUM_RESPONSE_WAIT_MIN: Duration =
     Duration::from_millis(ELECTION_TIMEOUT_MS.1 / 2);
 
 /// The delay between the campaigns of two voters after the death of the quorum's leader.
-pub const CAMPAIGN_DELAY: Duration = Duration::from_millis(100);
+pub(crate) const CAMPAIGN_DELAY: Duration = Duration::from_millis(100);
 
 /// The pause before a request to the controller is repeated.
-pub const CONTROLLER_RETRY: Duration = Duration::from_millis(200);
+pub(crate) const CONTROLLER_RETRY: Duration = Duration::from_millis(200);
 
 /// Requests that may wait for the controller. Further ones are dropped, and their senders retry.
-pub const CONTROLLER_QUEUE_MAX: usize = 1_024;
+pub(crate) const CONTROLLER_QUEUE_MAX: usize = 1_024;
 
 /// How long a command without a deadline waits for the controller.
 pub const COMMAND_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// How long a stopping node waits for its partitions to get other leaders.
-pub const HANDOVER_TIMEOUT: Duration = Duration::from_secs(3);
+pub(crate) const HANDOVER_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// How long Metadata and FindCoordinator responses wait for the election after a broker's death.
 pub const METADATA_HOLD: Duration = Duration::from_millis(750);
-
-/// The record bytes that a leader may send on one link before the follower has appended them,
-/// unless the follower grants more.
-pub const REPLICATION_WINDOW_BYTES: usize = 4 << 20;
 
 /// The window that a follower wants for each microsecond of a link's round trip: 2 GB/s.
 pub(crate) const REPLICATION_WINDOW_BYTES_PER_US: usize = 2_000;
@@ -254,10 +229,10 @@ pub(crate) const LANE_READ_BYTES_PER_SECOND: u64 = 8 << 20;
 pub(crate) const BACKLOG_TREND_NS: u64 = 1_000_000_000;
 
 /// The record bytes that a leader reads from one partition at a time.
-pub const REPLICATION_READ_BYTES: usize = 512 << 10;
+pub(crate) const REPLICATION_READ_BYTES: usize = 512 << 10;
 
 /// Partitions that a shard truncates or recreates at a time.
-pub const REPAIRS_AT_ONCE: usize = 16;
+pub(crate) const REPAIRS_AT_ONCE: usize = 16;
 
 /// Up to this `retention.ms`, followers adopt their leader's retention even if a clock differs. A
 /// follower with the right clock would delete the records before an operator could save them.
@@ -305,4 +280,4 @@ pub const FENCED_BROKER_LISTED: Duration = Duration::from_secs(2);
 pub const NODE_ID_STEP: i32 = 1_000_000;
 
 /// A throttled copy that has been idle may catch up on this much of its unused rate.
-pub const THROTTLE_BURST_MS: u64 = 500;
+pub(crate) const THROTTLE_BURST_MS: u64 = 500;

@@ -1,27 +1,6 @@
 //! The limits on state that grows with the number of clients. Each share is a divisor of the memory
 //! of the host or the cgroup.
 
-/// The share of group members.
-pub(crate) const GROUP_MEMBERS_MEMORY_SHARE: u64 = 16;
-
-/// The share of committed offsets and of the state of share groups.
-pub(crate) const GROUP_OFFSETS_MEMORY_SHARE: u64 = 8;
-
-/// The share of the state of idempotent producers.
-pub(crate) const PRODUCER_STATE_MEMORY_SHARE: u64 = 8;
-
-/// The share of transactional IDs.
-pub(crate) const TRANSACTIONAL_IDS_MEMORY_SHARE: u64 = 8;
-
-/// The memory of a transactional ID with a name of usual length, in bytes.
-pub(crate) const TRANSACTIONAL_ID_MEMORY_BYTES: usize = 350;
-
-/// The share of open transactions.
-pub(crate) const OPEN_TRANSACTIONS_MEMORY_SHARE: u64 = 32;
-
-/// The memory of an open transaction with a few dozen partitions, in bytes.
-pub(crate) const OPEN_TRANSACTION_MEMORY_BYTES: usize = 4 << 10;
-
 /// The names of all entities with quotas, in bytes. Only a raised limit on their number can reach
 /// it.
 pub(crate) const QUOTA_TOTAL_BYTES_MAX: usize =

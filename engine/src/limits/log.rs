@@ -2,19 +2,16 @@
 
 use std::time::Duration;
 
-use super::READ_CHUNK_BYTES;
-
-/// Largest append chunk of one log, in bytes; a quiet log starts with the smallest buffer class.
-pub const TAIL_CHUNK_MAX_BYTES: usize = 256 << 10;
+use super::{READ_CHUNK_BYTES, TAIL_CHUNK_MAX_BYTES};
 
 /// Bytes of batches between two remembered batch positions of a log's tail in memory.
-pub const TAIL_INDEX_INTERVAL_BYTES: u64 = 4096;
+pub(crate) const TAIL_INDEX_INTERVAL_BYTES: u64 = 4096;
 
 /// Bytes of one log appended but not yet taken by the device, beyond which appends wait.
-pub const UNWRITTEN_PER_LOG_BYTES: usize = 16 << 20;
+pub(crate) const UNWRITTEN_PER_LOG_BYTES: usize = 16 << 20;
 
 /// The size of a write that no acknowledgement waits for: of journaled batches, or of zeros.
-pub const SEGMENT_WRITE_BYTES: u64 = 256 << 10;
+pub(crate) const SEGMENT_WRITE_BYTES: u64 = 256 << 10;
 
 /// The synced journal grows until each of its files has so many bytes for each log that uses it.
 pub(crate) const JOURNAL_BYTES_PER_LOG: u64 = 128 << 10;
@@ -57,19 +54,19 @@ pub(crate) const HOUSEKEEPING_PAUSE_NS: (u64, u64) = (500_000, 50_000_000);
 pub(crate) const HOUSEKEEPING_LATE_NS: u64 = 5_000_000_000;
 
 /// The largest `millrace.journal.bytes`.
-pub const JOURNAL_BYTES_MAX: u64 = 1 << 30;
+pub(crate) const JOURNAL_BYTES_MAX: u64 = 1 << 30;
 
 /// A journal is created only on a disk with free space of so many times its size.
-pub const JOURNAL_FREE_SPACE_TIMES: u64 = 8;
+pub(crate) const JOURNAL_FREE_SPACE_TIMES: u64 = 8;
 
 /// The time until a journal that could not be created is tried again, in nanoseconds.
-pub const JOURNAL_RETRY_NS: u64 = 60_000_000_000;
+pub(crate) const JOURNAL_RETRY_NS: u64 = 60_000_000_000;
 
 /// The largest record of a journal, in bytes. Larger appends go to their segments.
-pub const JOURNAL_RECORD_BYTES: usize = 1 << 20;
+pub(crate) const JOURNAL_RECORD_BYTES: usize = 1 << 20;
 
 /// Recovery tells a flipped bit from a torn write in batches of up to so many bytes.
-pub const BIT_FLIP_SEARCH_BYTES: usize = 2 << 20;
+pub(crate) const BIT_FLIP_SEARCH_BYTES: usize = 2 << 20;
 
 /// Recovery looks this far past a torn write or an intact batch for another intact batch, in bytes.
 pub(crate) const SALVAGE_SEARCH_BYTES: u64 = 2 << 20;
@@ -127,7 +124,7 @@ pub(crate) const UNSEALED_CLOSE_ZEROS_BYTES: u64 = 384 << 10;
 pub(crate) const UNSEALED_CLOSE_SCAN_BYTES: u64 = 64 << 10;
 
 /// Partitions of a fetch that are read in one round, and whose owners are asked at a time.
-pub const PARTITIONS_READ_AT_ONCE: usize = 1024;
+pub(crate) const PARTITIONS_READ_AT_ONCE: usize = 1024;
 
 /// A consumer gets slots for watches on twice the partitions that it wants, and so many more.
 pub(crate) const SPARE_WATCH_SLOTS: usize = 64;
@@ -139,28 +136,24 @@ pub(crate) const SPARSE_FETCHES_MAX: usize = 100;
 pub(crate) const OWNER_BYTES_PER_WATCH: usize = 48;
 
 /// The longest sleep of the `flush.ms` timer, after which it reads the setting again.
-pub const FLUSH_TIMER_STEP: std::time::Duration = std::time::Duration::from_secs(1);
+pub(crate) const FLUSH_TIMER_STEP: std::time::Duration = std::time::Duration::from_secs(1);
 
 /// The smallest and first step of preallocation, in bytes.
 pub const PREALLOCATE_STEP_MIN_BYTES: u64 = 64 << 10;
 
 /// The most bytes by which a segment or a journal grows between two fsyncs.
-pub const PREALLOCATE_STEP_MAX_BYTES: u64 = 8 << 20;
-
-/// Offsets that are taken from a file or its name: what is counted on from them stays within an
-/// `i64`. No log reaches the last of them by appends.
-pub const OFFSETS: std::ops::RangeInclusive<i64> = 0..=i64::MAX / 2;
+pub(crate) const PREALLOCATE_STEP_MAX_BYTES: u64 = 8 << 20;
 
 /// Offsets at which a segment may begin: no log that is found reaches the last of [`OFFSETS`] by
 /// appends either.
-pub const SEGMENT_BASES: std::ops::RangeInclusive<i64> = 0..=i64::MAX / 4;
+pub(crate) const SEGMENT_BASES: std::ops::RangeInclusive<i64> = 0..=i64::MAX / 4;
 
 /// Offsets that one segment spans at most, its first and its last included: Kafka's indexes have 31
 /// bits for them.
-pub const SEGMENT_OFFSETS_MAX: i64 = 1 << 31;
+pub(crate) const SEGMENT_OFFSETS_MAX: i64 = 1 << 31;
 
 /// Longest time from a startup to the first round of the scrubber.
-pub const SCRUB_FIRST_AFTER: Duration = Duration::from_secs(600);
+pub(crate) const SCRUB_FIRST_AFTER: Duration = Duration::from_secs(600);
 
 /// The least and the most bytes per second that a node scrubs if no rate is set.
 pub(crate) const SCRUB_RATES: (u64, u64) = (8 << 20, 256 << 20);
@@ -172,7 +165,7 @@ pub(crate) const SCRUB_ROUND: Duration = Duration::from_secs(86_400);
 pub(crate) const SCRUB_RATE_POLL: Duration = Duration::from_secs(1);
 
 /// Largest jump ahead of the wall clock that retention and compaction follow, in milliseconds.
-pub const CLOCK_JUMP_GUARD_MS: i64 = 300_000;
+pub(crate) const CLOCK_JUMP_GUARD_MS: i64 = 300_000;
 
 /// How often a node stores the time. It is well below that jump, so a restart is not taken for one.
 pub(crate) const CLOCK_RECORD_INTERVAL_MS: u64 = 60_000;
@@ -180,14 +173,11 @@ pub(crate) const CLOCK_RECORD_INTERVAL_MS: u64 = 60_000;
 /// The most startups whose gaps in the clock wait for their own grace periods.
 pub(crate) const CLOCK_GAPS_MAX: usize = 64;
 
-/// Longest flush that the operator does not hear of.
-pub const FLUSH_BUDGET: Duration = Duration::from_millis(500);
-
 /// A log that grows by so many bytes between two flushes has its space reserved instead of zeroed.
-pub const RESERVE_FROM_BYTES_PER_FLUSH: u64 = 48 << 10;
+pub(crate) const RESERVE_FROM_BYTES_PER_FLUSH: u64 = 48 << 10;
 
 /// Largest index file read into memory, in bytes: twice Kafka's default of `segment.index.bytes`.
-pub const INDEX_FILE_CAP_BYTES: u64 = 20 << 20;
+pub(crate) const INDEX_FILE_CAP_BYTES: u64 = 20 << 20;
 
 /// Index entries are at least their file position divided by this apart.
 pub(crate) const INDEX_SPACING_SHARE: u64 = 64;
@@ -203,50 +193,47 @@ pub(crate) const INDEX_UNTHINNED_ENTRIES: usize = 256;
 pub(crate) const RECENT_READS: usize = 32;
 
 /// Largest of the log's other small files, in bytes.
-pub const SMALL_FILE_CAP_BYTES: u64 = 64 << 20;
+pub(crate) const SMALL_FILE_CAP_BYTES: u64 = 64 << 20;
 
 /// Memory of the indexes of sealed segments that one volume caches, in bytes.
-pub const INDEX_CACHE_BYTES: usize = 32 << 20;
+pub(crate) const INDEX_CACHE_BYTES: usize = 32 << 20;
 
 /// Files of sealed segments that one volume keeps open for readers.
 pub const OPEN_SEALED_FILES: usize = 256;
 
 /// Complete segments of one log that may wait for their seal before the next one waits for them.
 /// Each holds a descriptor, is out of retention's reach, and is read by a startup after a crash.
-pub const UNSEALED_SEGMENTS_MAX: usize = 8;
+pub(crate) const UNSEALED_SEGMENTS_MAX: usize = 8;
 
 /// Bytes by which a file that is given up shrinks at a time, where that keeps ahead of the writes.
 /// Measured: a device takes half a millisecond to discard them, and answers no flush meanwhile.
-pub const RECLAIM_STEP_MIN_BYTES: u64 = 2 << 20;
+pub(crate) const RECLAIM_STEP_MIN_BYTES: u64 = 2 << 20;
 
 /// Bytes by which it shrinks at a time at most.
-pub const RECLAIM_STEP_MAX_BYTES: u64 = 64 << 20;
+pub(crate) const RECLAIM_STEP_MAX_BYTES: u64 = 64 << 20;
 
 /// Bytes that a volume frees in a second, where that keeps ahead of the writes. For file systems
 /// that discard later, and so do not show what a step costs.
-pub const RECLAIM_BYTES_PER_S: u64 = 1 << 30;
+pub(crate) const RECLAIM_BYTES_PER_S: u64 = 1 << 30;
 
 /// While files wait to be freed, so many bytes are freed at least for each that is written.
-pub const RECLAIM_TIMES_WRITTEN: u64 = 2;
+pub(crate) const RECLAIM_TIMES_WRITTEN: u64 = 2;
 
 /// The pause after a step of freeing space, as a multiple of the time that the step took.
-pub const RECLAIM_PAUSE_FACTOR: u64 = 2;
+pub(crate) const RECLAIM_PAUSE_FACTOR: u64 = 2;
 
 /// Pauses between such steps add up until they reach this many nanoseconds and are worth a timer.
-pub const RECLAIM_PAUSE_MIN_NS: u64 = 500_000;
+pub(crate) const RECLAIM_PAUSE_MIN_NS: u64 = 500_000;
 
 /// The longest pause after a step of freeing space, in nanoseconds.
-pub const RECLAIM_PAUSE_MAX_NS: u64 = 100_000_000;
+pub(crate) const RECLAIM_PAUSE_MAX_NS: u64 = 100_000_000;
 
 const _: () = assert!(RECLAIM_STEP_MIN_BYTES <= RECLAIM_STEP_MAX_BYTES);
 const _: () = assert!(RECLAIM_PAUSE_MIN_NS < RECLAIM_PAUSE_MAX_NS);
 const _: () = assert!(RECLAIM_TIMES_WRITTEN > 1, "or what waits would never get less");
 
 /// Bytes read at a time in a search by timestamp.
-pub const TIMESTAMP_READ_BYTES: usize = 64 << 10;
-
-/// Share of a shard's buffers that written tail chunks may hold for readers.
-pub const TAIL_BUDGET_SHARE: usize = 2;
+pub(crate) const TIMESTAMP_READ_BYTES: usize = 64 << 10;
 
 /// A tail of more than so many bytes leaves all tails one part in so many of that share.
 pub(crate) const LONG_TAIL: (usize, usize) = (4 * TAIL_CHUNK_MAX_BYTES, 3);
@@ -263,16 +250,16 @@ pub(crate) const ABANDONED_WAKERS: usize = 64;
 
 /// The most that is read ahead for a reader that has not had to wait: Kafka's default of
 /// `max.partition.fetch.bytes`, and what is cut off at its end.
-pub const READ_AHEAD_WINDOW_BYTES: usize = (1 << 20) + READ_CHUNK_BYTES;
+pub(crate) const READ_AHEAD_WINDOW_BYTES: usize = (1 << 20) + READ_CHUNK_BYTES;
 
 /// Readers from disk, by their place in a log, that one volume remembers.
-pub const READ_AHEAD_STREAMS: usize = 256;
+pub(crate) const READ_AHEAD_STREAMS: usize = 256;
 
 /// Share of the memory for written tail chunks that may be held besides by what is read ahead.
-pub const READ_AHEAD_BUDGET_SHARE: usize = 4;
+pub(crate) const READ_AHEAD_BUDGET_SHARE: usize = 4;
 
 /// Silence of a reader from disk after which what was read ahead for it goes, in milliseconds.
-pub const READ_AHEAD_IDLE_MS: u64 = 10_000;
+pub(crate) const READ_AHEAD_IDLE_MS: u64 = 10_000;
 
 /// A cold read loads at least this much, because a smaller request is no cheaper for the disk.
 pub(crate) const SMALL_READ_BYTES: usize = 16 << 10;
@@ -283,23 +270,11 @@ pub(crate) const BATCHES_PER_COLD_READ: usize = 8_192;
 /// A larger producer snapshot or recovery point is decoded on the compute pool.
 pub(crate) const SNAPSHOT_DECODED_IN_PLACE_BYTES: usize = 128 << 10;
 
-/// The bytes of a small file that a shard copies in one turn, before another thread writes them.
-pub(crate) const FILE_BYTES_COPIED_PER_TURN: usize = 1 << 20;
-
-/// Recently written batches leave one part in so many of the record cache to batches from disk.
-pub(crate) const CACHE_READ_SHARE: usize = 8;
-
 /// A smaller read from disk is not cached, because its entry would cost more than its batches.
 pub(crate) const CACHE_RUN_MIN_BYTES: usize = 4 << 10;
 
-/// A tail buffer is spliced after so many sends. Two followers and a consumer get copies.
-pub(crate) const SPLICE_AFTER_SENDS: usize = 3;
-
 /// A record cache keeps so many bytes of written batches, and as many from disk, for any reader.
 pub(crate) const CACHE_INITIAL_BYTES: usize = 64 << 20;
-
-/// How often the free memory is measured while a record cache is in use, in milliseconds.
-pub(crate) const CACHE_CHECK_INTERVAL_MS: u64 = 500;
 
 /// The memory of deleted batches is freed after so many of these checks, unless it is reused first.
 pub(crate) const CACHE_UNUSED_CHECKS: u64 = 120;
@@ -314,12 +289,8 @@ pub(crate) const CACHE_SLOWEST_CHECKS: u64 = 20;
 /// Runs of batches that a record cache frees before it lets other tasks run.
 pub(crate) const CACHE_TRIM_RUNS: usize = 8;
 
-/// The record caches hold at most this much for each mapping that `vm.max_map_count` allows. A huge
-/// page of 2 MiB can be a mapping of its own.
-pub(crate) const CACHE_BYTES_PER_MAPPING: u64 = 1 << 20;
-
 /// Silence after which a log gives its tail back, in milliseconds.
-pub const TAIL_IDLE_MS: i64 = 10_000;
+pub(crate) const TAIL_IDLE_MS: i64 = 10_000;
 
 /// The interval between two rounds of a volume's periodic check, in milliseconds.
 pub const PERIODIC_CHECK_INTERVAL_MS: u64 = 2_000;
@@ -329,24 +300,24 @@ pub(crate) const LOGS_CHECKED_AT_A_TIME: usize = 128;
 
 /// Bytes written since the last checkpoint, from which on the periodic check writes a new one for
 /// the next flush to cover.
-pub const DURABLE_RECORD_BYTES: u64 = 1 << 20;
+pub(crate) const DURABLE_RECORD_BYTES: u64 = 1 << 20;
 
 /// Bytes written since the last durable-end record, beyond which the next one is synced by itself.
-pub const DURABLE_RECORD_SYNC_BYTES: u64 = 64 << 20;
+pub(crate) const DURABLE_RECORD_SYNC_BYTES: u64 = 64 << 20;
 
 /// Longest time for which a segment in a recycled file stays the active one, in milliseconds:
 /// deleted records lie behind its end. Only logs that end segments twice as fast recycle files.
-pub const RECYCLED_SEGMENT_MS: i64 = 600_000;
+pub(crate) const RECYCLED_SEGMENT_MS: i64 = 600_000;
 
 /// The number of logs that may sync a small file in one round of the periodic check. Each sync
 /// delays the flushes of appends, so thousands of idle logs must be spread over many rounds.
-pub const PERIODIC_CHECK_SYNCS_PER_ROUND: usize = 16;
+pub(crate) const PERIODIC_CHECK_SYNCS_PER_ROUND: usize = 16;
 
 /// A round may do one such sync for so many appended bytes, if that allows more.
 pub(crate) const PERIODIC_CHECK_BYTES_PER_SYNC: u64 = 2 << 20;
 
 /// The pause after each of those syncs.
-pub const PERIODIC_CHECK_PAUSE: Duration = Duration::from_millis(20);
+pub(crate) const PERIODIC_CHECK_PAUSE: Duration = Duration::from_millis(20);
 
 /// A busy log keeps a spare file for at most so many times `file.delete.delay.ms`.
 pub(crate) const SPARE_KEPT_DELAYS: i64 = 10;
@@ -358,13 +329,13 @@ pub(crate) const SPARE_FREE_SHARE: u64 = 20;
 pub(crate) const SPARE_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Bytes of a growing segment behind its recovery point from which on the next one is due.
-pub const RECOVERY_POINT_BYTES: u64 = 64 << 20;
+pub(crate) const RECOVERY_POINT_BYTES: u64 = 64 << 20;
 
 /// The same for a log that is quiet, or whose point is [`RECOVERY_POINT_MS`] old.
-pub const RECOVERY_POINT_MIN_BYTES: u64 = 1 << 20;
+pub(crate) const RECOVERY_POINT_MIN_BYTES: u64 = 1 << 20;
 
 /// Kafka's default of `log.flush.offset.checkpoint.interval.ms`.
-pub const RECOVERY_POINT_MS: i64 = 60_000;
+pub(crate) const RECOVERY_POINT_MS: i64 = 60_000;
 
 /// The least bytes between two recovery points for each producer and aborted transaction. Every
 /// point has all of them, and could otherwise be much larger than the batches that it covers.
@@ -372,10 +343,10 @@ pub(crate) const RECOVERY_POINT_BYTES_PER_ENTRY: u64 = 256;
 
 /// Open and aborted transactions that one cleaning keeps track of, some 50 bytes each; it ends
 /// before the next one.
-pub const CLEAN_TRANSACTIONS_MAX: usize = 100_000;
+pub(crate) const CLEAN_TRANSACTIONS_MAX: usize = 100_000;
 
 /// Longest wait of retention for one log's seal before it goes on to the next.
-pub const SEAL_WAIT: Duration = Duration::from_millis(100);
+pub(crate) const SEAL_WAIT: Duration = Duration::from_millis(100);
 
 /// A log may have this many unwritten bytes although the tails of its volume exceed their budget.
 pub(crate) const QUIET_LOG_UNWRITTEN_BYTES: u64 = 16 << 10;

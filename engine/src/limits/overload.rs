@@ -1,38 +1,17 @@
 //! The bounds that keep queues short under a bulk load. See `docs/design/overload.md`.
 
-/// The time that the bytes of a window of 1 MiB may take until they are stored, in ns. A window of
-/// four times the size gets half of the time.
-pub(crate) const DELAY_TARGET_NS: u64 = 1_500_000_000;
-
 /// A volume that takes this much between two commits has a backlog.
 pub(crate) const BACKLOG_BYTES: u64 = 128 << 10;
-
-/// For how long a volume tells bulk topics from light ones after such a backlog, in ns. This is
-/// also the half-life of a topic's recent bytes.
-pub(crate) const BACKLOG_MEMORY_NS: u64 = 1_000_000_000;
 
 /// The light topics of a volume have at most one part in this many of its appends together.
 pub(crate) const LIGHT_SHARE: u64 = 8;
 
-/// For how long a device or a link keeps its queue short after a light commit, in ns. Consumers
-/// commit their offsets every 5 s by default.
-pub(crate) const PROTECTION_NS: u64 = 6_000_000_000;
-
 /// The time for which replication may queue on a link, beyond its round trip, in ns.
 pub(crate) const LINK_QUEUE_NS: u64 = 100_000_000;
-
-/// The same while a shard protects light topics, unless that is under [`LINK_QUEUE_BYTES`].
-pub(crate) const LINK_SHORT_QUEUE_NS: u64 = 5_000_000;
 
 /// The bytes that such a shard may queue on a fast link. Light topics may also exceed the
 /// follower's credit by this much.
 pub(crate) const LINK_QUEUE_BYTES: usize = 1 << 20;
-
-/// For how long the round trip to a follower counts without a sample that confirms it, in ns.
-pub(crate) const ROUND_TRIP_MEMORY_NS: u64 = 60_000_000_000;
-
-/// For how long the links then drain their queues to measure it again, in ns.
-pub(crate) const ROUND_TRIP_PROBE_NS: u64 = 2_000_000_000;
 
 /// Bytes with `acks=1` or `acks=0` do not wait for a follower that has stored nothing of their
 /// partition for this long, in ms.

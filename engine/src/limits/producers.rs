@@ -1,14 +1,14 @@
 //! The limits on the state of idempotent producers.
 
 /// The average number of producers in a bucket of the copy-on-write producer map.
-pub const COW_MAP_BUCKET_ENTRIES: usize = 64;
+pub(crate) const COW_MAP_BUCKET_ENTRIES: usize = 64;
 
 /// Producers whose snapshot is encoded on the shard's core, some 0.1 ms at most; that of more goes
 /// to the threads for long work.
-pub const PRODUCERS_ENCODED_IN_PLACE: usize = 1_000;
+pub(crate) const PRODUCERS_ENCODED_IN_PLACE: usize = 1_000;
 
 /// The producers of one log that are stored in the bucket. Releases up to 0.5.0 read no more.
-pub const PRODUCERS_PER_LOG: usize = 100_000;
+pub(crate) const PRODUCERS_PER_LOG: usize = 100_000;
 
 /// The producers of one log from which its leader refuses new ones.
 pub(crate) const PRODUCERS_ADMITTED_PER_LOG: usize = 1_000_000;
@@ -19,12 +19,6 @@ pub(crate) const PRODUCERS_PER_LOG_MAX: usize = 1_200_000;
 
 /// A log admits this many producers even if other logs have used up the memory.
 pub(crate) const PRODUCERS_RESERVED_PER_LOG: usize = 16;
-
-/// The pairs of producer and partition that a volume admits until its limit is set.
-pub const PRODUCERS_PER_VOLUME: usize = 200_000;
-
-/// The memory that is counted for a pair of producer and partition.
-pub(crate) const PRODUCER_STATE_BYTES: usize = 200;
 
 /// The most refused batches in one generation of a shard's table, about 40 MB.
 pub(crate) const REFUSED_BATCHES_PER_SHARD_MAX: usize = 500_000;

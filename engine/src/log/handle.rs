@@ -125,22 +125,19 @@ impl<E: Env> Log<E> {
 
     /// Why the log takes no appends: its own failure or its disk's, which last, or, of kind `Full`,
     /// what it is short of now.
-    #[must_use]
-    pub fn failure(&self) -> Option<Error> {
+    pub(crate) fn failure(&self) -> Option<Error> {
         self.shared.failure()
     }
 
     /// As [`Log::failure`], with the offset behind what it does not concern: what was written
     /// before the log became out of space becomes durable all the same.
-    #[must_use]
-    pub fn failure_behind(&self) -> Option<(Offset, Error)> {
+    pub(crate) fn failure_behind(&self) -> Option<(Offset, Error)> {
         self.shared.failure_behind()
     }
 
     /// Whether there may have been more in the log than can be read of it: it is corrupt, or it or
     /// its disk has failed.
-    #[must_use]
-    pub fn may_have_lost_its_end(&self) -> bool {
+    pub(crate) fn may_have_lost_its_end(&self) -> bool {
         self.shared.may_have_lost_its_end()
     }
 
@@ -196,7 +193,7 @@ impl<E: Env> Log<E> {
     ///
     /// # Errors
     /// `Retry` when memory is short, else as [`Log::read_cold`].
-    pub async fn read_cold_or_retry(&self, read: ColdRead) -> Result<Chain> {
+    pub(crate) async fn read_cold_or_retry(&self, read: ColdRead) -> Result<Chain> {
         cold::read_or_retry(&self.shared, read).await
     }
 
@@ -206,7 +203,7 @@ impl<E: Env> Log<E> {
     /// # Errors
     /// `Retry` when memory is short, `Corrupt` when a batch has a wrong checksum, the failure of a
     /// log that was deleted, else the disk's.
-    pub async fn offset_for_timestamp(
+    pub(crate) async fn offset_for_timestamp(
         &self,
         timestamp_ms: i64,
         up_to: Offset,
@@ -218,7 +215,7 @@ impl<E: Env> Log<E> {
     ///
     /// # Errors
     /// As [`Log::offset_for_timestamp`], and the failure of a log that has not written that record.
-    pub async fn max_timestamp_offset(&self) -> Result<Option<TimestampedOffset>> {
+    pub(crate) async fn max_timestamp_offset(&self) -> Result<Option<TimestampedOffset>> {
         timestamps::max_timestamp_offset(&self.shared).await
     }
 
@@ -233,8 +230,7 @@ impl<E: Env> Log<E> {
     }
 
     /// The wall time in ms by which to delete and compact: it follows no large jump ahead.
-    #[must_use]
-    pub fn guarded_wall_ms(&self) -> i64 {
+    pub(crate) fn guarded_wall_ms(&self) -> i64 {
         self.shared.volume.guarded_wall_ms()
     }
 
@@ -250,7 +246,7 @@ impl<E: Env> Log<E> {
     }
 
     /// Completes once no seal is being written, as that of a segment which retention has ended.
-    pub async fn sealed(&self) {
+    pub(crate) async fn sealed(&self) {
         self.shared
             .changed
             .wait_for(|| (!self.shared.state.borrow().tasks.sealer.is_busy()).then_some(()))
@@ -260,8 +256,7 @@ impl<E: Env> Log<E> {
     /// How dirty the log is at `now_ms` (wall time), where its settings ask for compaction and it
     /// is due; to be asked every few seconds (`log.cleaner.backoff.ms`). An active segment that has
     /// waited for too long is ended.
-    #[must_use]
-    pub fn dirty_ratio(&self, now_ms: i64) -> Option<DirtyRatio> {
+    pub(crate) fn dirty_ratio(&self, now_ms: i64) -> Option<DirtyRatio> {
         compaction::dirty_ratio(&self.shared, now_ms)
     }
 
@@ -285,14 +280,14 @@ impl<E: Env> Log<E> {
     /// lack of space or descriptors ([`Error::is_resource_exhaustion`]): the next call retries, and
     /// after a lack of space [`Log::dirty_ratio`] returns `None` for some minutes. Otherwise the
     /// failure of the log.
-    pub async fn compact(&self, limits: &dyn Fn() -> CleanerLimits) -> Result<bool> {
+    pub(crate) async fn compact(&self, limits: &dyn Fn() -> CleanerLimits) -> Result<bool> {
         displaced::check(&self.shared).await;
         compaction::clean(&self.shared, limits).await
     }
 
     /// Reads all sealed segments from the disk, at `bytes_per_second` at most, and has corrupt
     /// index files made again. Returns the first corruption of each segment, with file and offset.
-    pub async fn scrub(&self, bytes_per_second: f64) -> Vec<Error> {
+    pub(crate) async fn scrub(&self, bytes_per_second: f64) -> Vec<Error> {
         scrub::scrub(&self.shared, bytes_per_second).await
     }
 
@@ -301,7 +296,7 @@ impl<E: Env> Log<E> {
     ///
     /// # Errors
     /// The disk's: the directory has its name still, or may have it again after a power cut.
-    pub async fn delete(&self) -> Result<()> {
+    pub(crate) async fn delete(&self) -> Result<()> {
         delete::delete(&self.shared).await
     }
 
@@ -309,7 +304,7 @@ impl<E: Env> Log<E> {
     ///
     /// # Errors
     /// The failure of the log or of its disk; what was acknowledged before is safe.
-    pub async fn close(&self) -> Result<()> {
+    pub(crate) async fn close(&self) -> Result<()> {
         close::close(&self.shared).await
     }
 
@@ -326,7 +321,7 @@ impl<E: Env> Log<E> {
     /// alone, during a cleaning, and where the log has ended. Else the disk's; the log then ends
     /// anywhere between the two ends. If space or descriptors ran out, or the log is `Corrupt`, it
     /// may be opened again.
-    pub async fn close_and_truncate(&self, to: Offset) -> Result<()> {
+    pub(crate) async fn close_and_truncate(&self, to: Offset) -> Result<()> {
         truncate::close_and_truncate(&self.shared, to, truncate::Tail::Delete).await
     }
 
@@ -336,24 +331,23 @@ impl<E: Env> Log<E> {
     ///
     /// # Errors
     /// The failure of the log or of its disk, which lasts.
-    pub async fn quiesce(&self) -> Result<()> {
+    pub(crate) async fn quiesce(&self) -> Result<()> {
         close::quiesce(&self.shared).await
     }
 
     /// Ends appends for good with `error`; reads go on.
-    pub fn fail(&self, error: Error) {
+    pub(crate) fn fail(&self, error: Error) {
         self.shared.fail(error);
     }
 
     /// Frees the memory of a quiesced log that another handle has taken over. It opens no file
     /// after this.
-    pub fn abandon(&self) {
+    pub(crate) fn abandon(&self) {
         delete::abandon(&self.shared);
     }
 
     /// Bytes between two offsets, as near as memory tells without I/O; for `fetch.min.bytes`.
-    #[must_use]
-    pub fn bytes_between(&self, from: Offset, up_to: Offset) -> usize {
+    pub(crate) fn bytes_between(&self, from: Offset, up_to: Offset) -> usize {
         read::bytes_between(&self.shared, from, up_to)
     }
 
@@ -363,8 +357,7 @@ impl<E: Env> Log<E> {
     }
 
     /// The largest leader epoch at or below `epoch` and the offset behind its last record.
-    #[must_use]
-    pub fn epoch_end(&self, epoch: LeaderEpoch) -> Option<(LeaderEpoch, Offset)> {
+    pub(crate) fn epoch_end(&self, epoch: LeaderEpoch) -> Option<(LeaderEpoch, Offset)> {
         let state = self.shared.state.borrow();
         state.epochs.entries().end_of(epoch, state.offsets.log_end())
     }
@@ -390,15 +383,13 @@ impl<E: Env> Log<E> {
     }
 
     /// The leader epoch of the newest record; `None` in a log that never had one.
-    #[must_use]
-    pub fn latest_epoch(&self) -> Option<LeaderEpoch> {
+    pub(crate) fn latest_epoch(&self) -> Option<LeaderEpoch> {
         self.shared.state.borrow().epochs.entries().latest()
     }
 
     /// Bytes of batches on disk and in memory, without space preallocated ahead
     /// (`DescribeLogDirs`).
-    #[must_use]
-    pub fn size_bytes(&self) -> u64 {
+    pub(crate) fn size_bytes(&self) -> u64 {
         self.shared.state.borrow().segments.iter().map(|segment| segment.size).sum()
     }
 
@@ -427,8 +418,7 @@ impl<E: Env> Log<E> {
     }
 
     /// What is known of one producer.
-    #[must_use]
-    pub fn producer(&self, id: ProducerId) -> Option<ActiveProducer> {
+    pub(crate) fn producer(&self, id: ProducerId) -> Option<ActiveProducer> {
         self.shared.state.borrow().producers.describe_one(id)
     }
 
@@ -438,28 +428,26 @@ impl<E: Env> Log<E> {
     }
 
     /// The number of open transactions.
-    #[must_use]
-    pub fn open_transactions(&self) -> usize {
+    pub(crate) fn open_transactions(&self) -> usize {
         self.shared.state.borrow().producers.transactions().open_count()
     }
 
     /// The aborted transactions at this moment. A reader takes them before it reads, because they
     /// are forgotten when their records are deleted.
-    #[must_use]
-    pub fn aborted(&self) -> AbortedIndex {
+    pub(crate) fn aborted(&self) -> AbortedIndex {
         self.shared.state.borrow().producers.transactions().aborted().clone()
     }
 
     /// Makes the acknowledged records before `end` survive a power cut, also if the topic does not
     /// fsync each write. Returns `false` if the log fails first.
-    pub async fn make_durable(&self, end: Offset) -> bool {
+    pub(crate) async fn make_durable(&self, end: Offset) -> bool {
         let is_durable = self.shared.state.borrow().settings.flushes_every_message();
         is_durable || flush::up_to(&self.shared, end).await
     }
 
     /// Number of segments, the active one included.
-    #[must_use]
-    pub fn segment_count(&self) -> usize {
+    #[cfg(test)]
+    pub(crate) fn segment_count(&self) -> usize {
         self.shared.state.borrow().segments.len()
     }
 
@@ -494,7 +482,7 @@ impl<E: Env> Log<E> {
     ///
     /// # Errors
     /// `Invalid` for settings no log can obey; the old ones stay.
-    pub fn set_settings(&self, settings: Settings) -> Result<()> {
+    pub(crate) fn set_settings(&self, settings: Settings) -> Result<()> {
         settings.check()?;
         let must_flush = settings.flushes_every_message();
         let before =

@@ -41,25 +41,29 @@ mod state;
 #[cfg(test)]
 mod tests;
 mod tiered;
-pub mod transfer;
+pub(crate) mod transfer;
 mod write;
 
-pub use compaction::{CleanerLimits, DirtyRatio};
+pub use compaction::CleanerLimits;
+pub(crate) use compaction::DirtyRatio;
 pub(crate) use event::Event;
 pub(crate) use format::adoption::{adoption, resumption};
 pub(crate) use format::frame::{FRAME_BYTES, Format};
 pub(crate) use format::loss_marker::{LossMarker, RUN_FILE_NAME};
+#[cfg(test)]
+pub(crate) use format::names::name_aside;
+pub(crate) use format::scan::REMEDY;
 pub use format::{
-    clock_record::ClockRecord, journal::is_journal_name,
-    journal_manifest::is_journal_manifest_name, names::name_aside, scan::REMEDY,
+    clock_record::ClockRecord, journal::is_journal_name, journal_manifest::is_journal_manifest_name,
 };
 pub(crate) use format::{durable_end::FILE_NAME as DURABLE_END_FILE_NAME, partition_list};
 pub use handle::Log;
 pub(crate) use maintenance::delete::{corrupt_name, deleted_name, stray_name};
-pub use maintenance::delete::{delete_directory, is_deleted_name, remove_later};
+pub(crate) use maintenance::delete::{delete_directory, is_deleted_name, remove_later};
 pub(crate) use maintenance::retention::{Binding, LocalRetention};
+pub use producers::ActiveProducer;
 pub(crate) use producers::aborted::Aborted;
-pub use producers::{ActiveProducer, aborted::AbortedIndex};
+pub(crate) use producers::aborted::AbortedIndex;
 pub use read::cache_check::CacheStatistics;
 pub use read::{ColdRead, Read};
 pub(crate) use recovery::inventory::Names;

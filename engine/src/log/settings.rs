@@ -73,8 +73,7 @@ impl Default for Settings {
 
 impl Settings {
     /// Whether an acknowledgement waits for the flush.
-    #[must_use]
-    pub fn flushes_every_message(&self) -> bool {
+    pub(crate) fn flushes_every_message(&self) -> bool {
         self.flush_messages <= 1
     }
 
@@ -82,7 +81,7 @@ impl Settings {
     ///
     /// # Errors
     /// `Invalid` when a segment could not be addressed by Kafka's 31-bit index positions.
-    pub fn check(&self) -> Result<()> {
+    pub(crate) fn check(&self) -> Result<()> {
         if self.segment_bytes == 0 || self.segment_bytes > i32::MAX as u64 {
             let text = format!(
                 "segment.bytes={} is invalid: it must be between 1 and 2147483647",

@@ -30,10 +30,10 @@ pub mod writer;
 
 pub use format::{format, formatted_as};
 pub(crate) use image::ignored_settings::IgnoredSettings;
+pub(crate) use image::state::State;
 pub use image::{
     Image, Topic,
     schemas::{SCHEMAS_TOPIC, SCHEMAS_TOPIC_SETTINGS, missing_schema_setting},
-    state::State,
 };
 pub use local::LocalMetadata;
 pub use plans::{

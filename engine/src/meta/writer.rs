@@ -242,8 +242,8 @@ impl MetaHandle {
     }
 
     /// The data directories, in the order of `log.dirs`.
-    #[must_use]
-    pub fn directories(&self) -> &[Directory] {
+    #[cfg(test)]
+    pub(crate) fn directories(&self) -> &[Directory] {
         &self.directories.present
     }
 

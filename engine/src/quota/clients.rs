@@ -103,7 +103,7 @@ struct Client {
 }
 
 /// The clients of one shard.
-pub struct Clients {
+pub(crate) struct Clients {
     settings: Settings,
     clients: HashMap<Holder, Client>,
     /// Those of whom there is something to tell.
@@ -112,14 +112,12 @@ pub struct Clients {
 
 impl Clients {
     /// Nobody yet.
-    #[must_use]
-    pub fn new(settings: Settings) -> Self {
+    pub(crate) fn new(settings: Settings) -> Self {
         Self { settings, clients: HashMap::new(), to_tell: Vec::new() }
     }
 
     /// The account of those who share the quota `limit` of `key`.
-    #[must_use]
-    pub fn account(&self, key: Key, limit: &Limit<'_>) -> Account {
+    pub(crate) fn account(&self, key: Key, limit: &Limit<'_>) -> Account {
         self.account_of(key, &(limit.user, limit.client_id), limit.value)
     }
 
@@ -134,7 +132,7 @@ impl Clients {
     /// Counts a connection from an address that may make `limit` of them per second, and returns 0.
     /// One too many is not counted: it is to wait for so many milliseconds, a window at most, as in
     /// Kafka (KIP-612).
-    pub fn connect(&mut self, address: IpAddr, limit: f64, now_ms: u64) -> u32 {
+    pub(crate) fn connect(&mut self, address: IpAddr, limit: f64, now_ms: u64) -> u32 {
         let account = self.account_of(Key::ConnectionCreationRate, &address.to_canonical(), limit);
         let delay_ms = self.delay_ms(&account, 1.0, now_ms);
         if delay_ms == 0 {
@@ -144,13 +142,12 @@ impl Clients {
     }
 
     /// The most that may be used at once without being over the quota.
-    #[must_use]
-    pub fn burst(&self, account: &Account) -> f64 {
+    pub(crate) fn burst(&self, account: &Account) -> f64 {
         self.settings.span.burst(account.limit)
     }
 
     /// Counts an amount; `now_ms` is on the monotonic clock.
-    pub fn add(&mut self, account: &Account, amount: f64, now_ms: u64) {
+    pub(crate) fn add(&mut self, account: &Account, amount: f64, now_ms: u64) {
         self.add_untold(account.holder, amount, now_ms);
     }
 
@@ -171,14 +168,15 @@ impl Clients {
 
     /// For how many milliseconds a client is to be held back that has used `more` than was counted;
     /// 0 while it is within its quota.
-    pub fn delay_ms(&mut self, account: &Account, more: f64, now_ms: u64) -> u32 {
+    pub(crate) fn delay_ms(&mut self, account: &Account, more: f64, now_ms: u64) -> u32 {
         let settings = self.settings;
         let client = self.client(account.holder, now_ms);
         client.meter.delay_ms(&settings, account.limit, more, now_ms)
     }
 
     /// Counts what was used on another shard.
-    pub fn learn(&mut self, used: &[Usage], now_ms: u64) {
+    #[cfg(test)]
+    pub(crate) fn learn(&mut self, used: &[Usage], now_ms: u64) {
         let settings = self.settings;
         for Usage { holder, amount } in used {
             self.client(*holder, now_ms).meter.add(&settings, *amount, now_ms);
@@ -186,7 +184,7 @@ impl Clients {
     }
 
     /// What was used here since the last call, for the other shards.
-    pub fn take_untold(&mut self) -> Vec<Usage> {
+    pub(crate) fn take_untold(&mut self) -> Vec<Usage> {
         let clients = &mut self.clients;
         let taken = self.to_tell.drain(..).filter_map(|holder| {
             let amount = std::mem::take(&mut clients.get_mut(&holder)?.untold);
@@ -222,7 +220,7 @@ impl Clients {
     }
 
     /// Forgets all of them: nobody has a quota any more.
-    pub fn clear(&mut self) {
+    pub(crate) fn clear(&mut self) {
         self.clients = HashMap::new();
         self.to_tell = Vec::new();
     }

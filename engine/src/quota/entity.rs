@@ -16,8 +16,7 @@ pub enum Name<T = String> {
 
 impl Name {
     /// The name without its memory.
-    #[must_use]
-    pub fn as_deref(&self) -> Name<&str> {
+    pub(crate) fn as_deref(&self) -> Name<&str> {
         match self {
             Self::Default => Name::Default,
             Self::Of(name) => Name::Of(name),
@@ -61,12 +60,12 @@ impl<T> Default for Entity<T> {
 
 impl<T> Entity<T> {
     /// A user and a client id, as far as they are given.
-    pub fn client(user: Option<Name<T>>, client_id: Option<Name<T>>) -> Self {
+    pub(crate) fn client(user: Option<Name<T>>, client_id: Option<Name<T>>) -> Self {
         Self { user, client_id, ip: None }
     }
 
     /// The place of the part of a type; `None` for a type that Kafka does not know.
-    pub fn part_mut(&mut self, entity_type: &str) -> Option<&mut Option<Name<T>>> {
+    pub(crate) fn part_mut(&mut self, entity_type: &str) -> Option<&mut Option<Name<T>>> {
         match entity_type {
             "user" => Some(&mut self.user),
             "client-id" => Some(&mut self.client_id),

@@ -26,7 +26,7 @@ enum Range {
 
 impl Key {
     /// All keys, by number.
-    pub const ALL: [Self; 5] = [
+    pub(crate) const ALL: [Self; 5] = [
         Self::ProducerByteRate,
         Self::ConsumerByteRate,
         Self::RequestPercentage,
@@ -53,8 +53,7 @@ impl Key {
     }
 
     /// The number in the metadata log.
-    #[must_use]
-    pub fn number(self) -> u8 {
+    pub(crate) fn number(self) -> u8 {
         self as u8
     }
 
@@ -100,19 +99,17 @@ pub struct Values([Option<f64>; Key::ALL.len()]);
 
 impl Values {
     /// The quota of a key, if it has one.
-    #[must_use]
-    pub fn get(&self, key: Key) -> Option<f64> {
+    pub(crate) fn get(&self, key: Key) -> Option<f64> {
         self.0[usize::from(key.number())]
     }
 
     /// Sets the quota of a key, or takes it away.
-    pub fn set(&mut self, key: Key, value: Option<f64>) {
+    pub(crate) fn set(&mut self, key: Key, value: Option<f64>) {
         self.0[usize::from(key.number())] = value;
     }
 
     /// Whether there is none.
-    #[must_use]
-    pub fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.0.iter().all(Option::is_none)
     }
 

@@ -13,12 +13,14 @@ mod key;
 mod rate;
 mod set;
 
-pub use clients::{Account, Clients, Settings, Usage};
+pub use clients::{Account, Settings};
+pub(crate) use clients::{Clients, Usage};
 pub use entity::{Entity, Name};
 pub use filter::{Filter, Match};
 pub use key::{Key, Values};
 pub use rate::Span;
-pub use set::{Alteration, Limit, Quotas};
+pub(crate) use set::Limit;
+pub use set::{Alteration, Quotas};
 
 #[cfg(test)]
 mod tests;

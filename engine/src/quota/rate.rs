@@ -46,8 +46,7 @@ impl Span {
     }
 
     /// The most that a client may take at once without being over a quota of `limit` per second.
-    #[must_use]
-    pub fn burst(self, limit: f64) -> f64 {
+    pub(crate) fn burst(self, limit: f64) -> f64 {
         // The current window may just have begun.
         limit * self.elapsed_s(0)
     }

@@ -24,13 +24,13 @@ pub struct Quotas {
 
 /// The quota that holds for a client, and all those who share it.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub struct Limit<'a> {
+pub(crate) struct Limit<'a> {
     /// How much: per second, or in percent.
-    pub value: f64,
+    pub(crate) value: f64,
     /// The user whose clients share it; `None` where all users do.
-    pub user: Option<&'a str>,
+    pub(crate) user: Option<&'a str>,
     /// The client id whose connections share it; `None` where all do.
-    pub client_id: Option<&'a str>,
+    pub(crate) client_id: Option<&'a str>,
 }
 
 impl Quotas {
@@ -41,14 +41,12 @@ impl Quotas {
     }
 
     /// Whether there is no quota at all.
-    #[must_use]
-    pub fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.entries.is_empty()
     }
 
     /// Whether anybody has a quota of this key.
-    #[must_use]
-    pub fn limits(&self, key: Key) -> bool {
+    pub(crate) fn limits(&self, key: Key) -> bool {
         self.counts[usize::from(key.number())] > 0
     }
 
@@ -84,8 +82,12 @@ impl Quotas {
     /// The quota of `key` that holds for a client, the most particular first, in the order of
     /// Kafka's `ClientQuotaManager`. Who gives no client id, or an empty one, has the quotas of
     /// users alone.
-    #[must_use]
-    pub fn limit<'a>(&self, key: Key, user: &'a str, client_id: &'a str) -> Option<Limit<'a>> {
+    pub(crate) fn limit<'a>(
+        &self,
+        key: Key,
+        user: &'a str,
+        client_id: &'a str,
+    ) -> Option<Limit<'a>> {
         if !self.limits(key) {
             return None;
         }
@@ -103,8 +105,7 @@ impl Quotas {
     }
 
     /// How many connections per second an address may make, by its own quota or the default.
-    #[must_use]
-    pub fn connection_rate(&self, address: IpAddr) -> Option<f64> {
+    pub(crate) fn connection_rate(&self, address: IpAddr) -> Option<f64> {
         let key = Key::ConnectionCreationRate;
         if !self.limits(key) {
             return None;

@@ -76,14 +76,12 @@ impl Failure {
     ];
 
     /// The code of an outcome: 0 for success.
-    #[must_use]
-    pub fn code_of<T>(outcome: &Result<T, Self>) -> u8 {
+    pub(crate) fn code_of<T>(outcome: &Result<T, Self>) -> u8 {
         outcome.as_ref().err().map_or(0, |failure| *failure as u8)
     }
 
     /// The failure of a code; `None` for 0. A code of nobody is taken as [`Failure::Invalid`].
-    #[must_use]
-    pub fn from_code(code: u8) -> Option<Self> {
+    pub(crate) fn from_code(code: u8) -> Option<Self> {
         (code != 0).then(|| *Self::ALL.get(usize::from(code) - 1).unwrap_or(&Self::Invalid))
     }
 }
@@ -105,8 +103,7 @@ impl From<Kind> for Failure {
 impl Failure {
     /// What an append that the log refused means to its producer; `None` asks to try again after
     /// the next advance.
-    #[must_use]
-    pub fn of_append(error: &AppendError) -> Option<Self> {
+    pub(crate) fn of_append(error: &AppendError) -> Option<Self> {
         Some(match error {
             AppendError::Busy => return None,
             AppendError::OutOfOrderSequence { .. } => Self::OutOfOrderSequence,

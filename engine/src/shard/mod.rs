@@ -125,7 +125,6 @@ impl<E: Env> Clone for Shard<E> {
 }
 
 /// What a shard is made of. See [`Shard::start`].
-#[non_exhaustive]
 pub struct ShardSetup<E: Env> {
     /// Which shard this is.
     pub id: ShardId,

@@ -15,7 +15,6 @@ pub(crate) struct SessionId {
 
 /// What a consumer says about a record that it has locked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Outcome {
     /// The offset has no record.
     Gap,
@@ -45,7 +44,6 @@ pub(crate) enum Refusal {
 
 /// How much a share fetch may lock.
 #[derive(Clone, Copy, Debug)]
-#[non_exhaustive]
 pub struct FetchLimits {
     /// The most records. The last batch may exceed it, unless `is_exact` is set.
     pub max_records: i64,
@@ -70,7 +68,6 @@ impl FetchLimits {
 
 /// Offsets that a fetch has locked.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Acquired {
     /// The offsets. In a compacted batch, some may have no record.
     pub offsets: Range<i64>,
@@ -95,7 +92,6 @@ pub(crate) struct DeadLetter {
 
 /// The deliveries of one shard since its start.
 #[derive(Clone, Copy, Debug, Default)]
-#[non_exhaustive]
 pub struct Statistics {
     /// Records that were locked, each time.
     pub delivered: u64,

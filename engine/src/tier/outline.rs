@@ -9,7 +9,6 @@ use crate::types::Offset;
 
 /// What a manifest says.
 #[derive(Clone, Debug, Default)]
-#[non_exhaustive]
 pub struct Outline {
     /// The number of claims so far.
     pub term: u32,
@@ -24,12 +23,6 @@ pub struct Outline {
 }
 
 impl Outline {
-    /// `None` unless `bytes` are a valid manifest for `key`.
-    #[must_use]
-    pub fn of(key: &str, bytes: &[u8]) -> Option<Self> {
-        Self::with_pages(key, bytes, |_| None)
-    }
-
     /// The same for a manifest that may have pages. `object` returns the bytes for a key.
     #[must_use]
     pub fn with_pages<'a>(

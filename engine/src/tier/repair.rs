@@ -42,7 +42,6 @@ impl Lineage<'_> {
 
 /// What [`rebuild`] has found for one partition.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct Rebuilt {
     /// Whether the manifest is missing, corrupt or out of date.
     pub is_needed: bool,
@@ -56,7 +55,6 @@ pub struct Rebuilt {
 
 /// How to rebuild a manifest.
 #[derive(Clone, Debug, Default)]
-#[non_exhaustive]
 pub struct RebuildOptions {
     /// Gives up the offsets from the end of the objects to this one.
     pub skip_to: Option<i64>,

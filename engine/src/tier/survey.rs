@@ -23,7 +23,6 @@ use crate::{
 
 /// What the bucket has of one topic.
 #[derive(Clone, Debug, Default)]
-#[non_exhaustive]
 pub struct TopicSurvey {
     /// The topic's name.
     pub name: String,

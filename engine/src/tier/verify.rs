@@ -20,7 +20,6 @@ use crate::{
 
 /// What [`verify`] has found.
 #[derive(Clone, Debug, Default)]
-#[non_exhaustive]
 pub struct Verification {
     /// The partitions that have a manifest.
     pub partitions: u64,

@@ -29,30 +29,30 @@ use crate::{
 
 /// The effects of one decision, which the driver carries out.
 #[derive(Debug, Default)]
-pub struct Actions {
+pub(crate) struct Actions {
     /// To be appended in order.
-    pub records: Vec<Record>,
+    pub(crate) records: Vec<Record>,
     /// To be released once these records and all earlier ones are committed.
-    pub answers: Vec<(Ticket, Outcome)>,
+    pub(crate) answers: Vec<(Ticket, Outcome)>,
     /// To be sent at the same time, and reported by [`Coordinator::markers_written`].
-    pub markers: Vec<Markers>,
+    pub(crate) markers: Vec<Markers>,
     /// The IDs whose transactions were aborted because they timed out, for the broker's log.
-    pub timed_out: Vec<Arc<str>>,
+    pub(crate) timed_out: Vec<Arc<str>>,
 }
 
 /// The markers that end one transaction.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Markers {
+pub(crate) struct Markers {
     /// The transactional ID.
-    pub id: Arc<str>,
+    pub(crate) id: Arc<str>,
     /// The identity that the markers carry.
-    pub producer: ProducerIdAndEpoch,
+    pub(crate) producer: ProducerIdAndEpoch,
     /// The number of the transaction.
-    pub number: i64,
+    pub(crate) number: i64,
     /// Commit or abort.
-    pub outcome: Marker,
+    pub(crate) outcome: Marker,
     /// Where they are written.
-    pub partitions: BTreeSet<Partition>,
+    pub(crate) partitions: BTreeSet<Partition>,
 }
 
 /// A coordinator's figures for the metrics.
@@ -77,7 +77,7 @@ struct Held {
 
 /// The state machine of one partition of `__transaction_state`.
 #[derive(Debug)]
-pub struct Coordinator {
+pub(crate) struct Coordinator {
     settings: TransactionConfig,
     record_bytes_max: usize,
     transactions: BTreeMap<Arc<str>, Transaction>,
@@ -97,8 +97,7 @@ fn weight(id: &str) -> usize {
 
 impl Coordinator {
     /// An empty coordinator, whose records are at most `record_bytes_max` long.
-    #[must_use]
-    pub fn new(settings: TransactionConfig, record_bytes_max: usize) -> Self {
+    pub(crate) fn new(settings: TransactionConfig, record_bytes_max: usize) -> Self {
         Self {
             settings,
             record_bytes_max,
@@ -120,14 +119,14 @@ impl Coordinator {
     ///
     /// # Errors
     /// The record is malformed. Nothing has changed.
-    pub fn replay(&mut self, key: &[u8], value: Option<&[u8]>) -> Result<(), RecordError> {
+    pub(crate) fn replay(&mut self, key: &[u8], value: Option<&[u8]>) -> Result<(), RecordError> {
         let (id, transaction) = record::parse(key, value)?;
         self.set(&id, transaction);
         Ok(())
     }
 
     /// Begins to serve. The markers of all prepared transactions are sent again.
-    pub fn begin(&mut self, now: Now) -> Actions {
+    pub(crate) fn begin(&mut self, now: Now) -> Actions {
         self.next_timeout_check_ms = now.monotonic_ms + self.settings.timeout_check_interval_ms;
         self.next_expiry_check_ms = now.monotonic_ms + self.settings.expiry_check_interval_ms;
         self.plan_timeout_check(now);
@@ -144,7 +143,7 @@ impl Coordinator {
     }
 
     /// Answers a call now, or once the previous transaction has ended.
-    pub fn call(&mut self, now: Now, ticket: Ticket, call: Call) -> Actions {
+    pub(crate) fn call(&mut self, now: Now, ticket: Ticket, call: Call) -> Actions {
         let mut out = Actions::default();
         match call {
             Call::Producer(id, call) => {
@@ -308,7 +307,7 @@ impl Coordinator {
     }
 
     /// Completes the transaction of `id`, and serves the calls that have waited for that.
-    pub fn markers_written(&mut self, now: Now, id: &Arc<str>) -> Actions {
+    pub(crate) fn markers_written(&mut self, now: Now, id: &Arc<str>) -> Actions {
         let mut out = Actions::default();
         let complete = self.transactions[id].complete();
         self.store(now, id, complete, &mut out);
@@ -320,8 +319,7 @@ impl Coordinator {
     }
 
     /// When [`Coordinator::wake`] has something to do, in monotonic milliseconds.
-    #[must_use]
-    pub fn wake_at_ms(&self) -> Option<u64> {
+    pub(crate) fn wake_at_ms(&self) -> Option<u64> {
         let held = self.held.front().map(|held| held.until_ms);
         let timeouts = (!self.timers.open().is_empty()).then_some(self.next_timeout_check_ms);
         let expiry = (!self.transactions.is_empty()).then_some(self.next_expiry_check_ms);
@@ -329,7 +327,7 @@ impl Coordinator {
     }
 
     /// Refuses calls that have waited too long, aborts timed-out transactions and expires IDs.
-    pub fn wake(&mut self, now: Now) -> Actions {
+    pub(crate) fn wake(&mut self, now: Now) -> Actions {
         let mut out = Actions::default();
         while let Some(held) = self.held.pop_front_if(|held| held.until_ms <= now.monotonic_ms) {
             out.answers.push((held.ticket, Err(Refusal::Concurrent)));
@@ -387,8 +385,7 @@ impl Coordinator {
     }
 
     /// The figures at `now`.
-    #[must_use]
-    pub fn statistics(&self, now: Now) -> Statistics {
+    pub(crate) fn statistics(&self, now: Now) -> Statistics {
         let started_ms = self.timers.open().first().map(|it| it.0);
         Statistics {
             ids: self.transactions.len(),

@@ -15,10 +15,13 @@ mod tests;
 mod timers;
 mod transaction;
 
-pub(crate) use self::record::no_op_record;
 pub use self::{
-    coordinator::{Actions, Coordinator, Markers, Statistics},
+    coordinator::Statistics,
     transaction::{State, needs_fresh_id},
+};
+pub(crate) use self::{
+    coordinator::{Actions, Coordinator, Markers},
+    record::no_op_record,
 };
 
 /// The name of the topic that holds the state of all transactional IDs.

@@ -57,8 +57,7 @@ impl State {
     }
 
     /// Whether the transaction holds back `read_committed` consumers.
-    #[must_use]
-    pub fn is_open(self) -> bool {
+    pub(crate) fn is_open(self) -> bool {
         matches!(self, Self::Ongoing | Self::Prepare(_))
     }
 }

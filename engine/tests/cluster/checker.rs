@@ -14,16 +14,16 @@ use millrace_engine::{
 };
 
 /// A batch: its producer and its sequence number. Each batch has one record.
-pub type BatchName = (i64, i32);
+pub(crate) type BatchName = (i64, i32);
 
-pub fn headers_of(chain: &Chain) -> impl Iterator<Item = Header> {
+pub(crate) fn headers_of(chain: &Chain) -> impl Iterator<Item = Header> {
     let mut at = 0;
     std::iter::from_fn(move || Header::from_chain(chain, at).inspect(|it| at += it.size_bytes()))
 }
 
 /// The batches of a read, each with its offset and leader epoch. Compaction can leave batches
 /// without a record, which are skipped.
-pub fn batches_of(chain: &Chain) -> Vec<(Offset, i32, BatchName)> {
+pub(crate) fn batches_of(chain: &Chain) -> Vec<(Offset, i32, BatchName)> {
     let describe = |header: Header| {
         let name = (header.producer_id.0, header.base_sequence);
         (header.base_offset, header.partition_leader_epoch.0, name)
@@ -33,7 +33,7 @@ pub fn batches_of(chain: &Chain) -> Vec<(Offset, i32, BatchName)> {
 
 /// The history of one partition.
 #[derive(Default)]
-pub struct History {
+pub(crate) struct History {
     /// What was acknowledged with `acks=all`, or given to a consumer.
     committed: BTreeMap<Offset, BatchName>,
     offsets: BTreeMap<BatchName, Offset>,
@@ -51,55 +51,59 @@ pub struct History {
 }
 
 impl History {
-    pub fn require(&mut self, holds: bool, violation: impl FnOnce() -> String) {
+    pub(crate) fn require(&mut self, holds: bool, violation: impl FnOnce() -> String) {
         if !holds {
             self.violation.get_or_insert_with(violation);
         }
     }
 
-    pub fn verdict(&self) -> Result<(), String> {
+    pub(crate) fn verdict(&self) -> Result<(), String> {
         self.violation.clone().map_or(Ok(()), Err)
     }
 
-    pub fn committed_end(&self) -> Offset {
+    pub(crate) fn committed_end(&self) -> Offset {
         self.committed_end
     }
 
     /// Notes a high watermark, and the leader epoch of the batch before it.
-    pub fn commit_epoch(&mut self, epoch: LeaderEpoch, end: Offset) {
+    pub(crate) fn commit_epoch(&mut self, epoch: LeaderEpoch, end: Offset) {
         let known = self.epoch_ends.entry(epoch).or_default();
         *known = end.max(*known);
     }
 
-    pub fn is_committed(&self, batch: &Header) -> bool {
+    pub(crate) fn is_committed(&self, batch: &Header) -> bool {
         self.epoch_ends.get(&batch.partition_leader_epoch) >= Some(&batch.next_offset())
     }
 
-    pub fn deletable(&self) -> Offset {
+    pub(crate) fn deletable(&self) -> Offset {
         self.deletable
     }
 
-    pub fn allow_deletion(&mut self, below: Offset) {
+    pub(crate) fn allow_deletion(&mut self, below: Offset) {
         self.deletable = self.deletable.max(below);
     }
 
-    pub fn expect_unclean_election(&mut self) {
+    pub(crate) fn expect_unclean_election(&mut self) {
         self.is_election_requested = true;
     }
 
-    pub fn allow_local_deletion(&mut self, below: Offset) {
+    pub(crate) fn allow_local_deletion(&mut self, below: Offset) {
         self.uploaded = below;
     }
 
     /// Takes the leader's word for what is committed, because an unclean election may lower it.
-    pub fn follow_leader(&mut self, state: &PartitionState, replicas: &[(NodeId, LogOffsets)]) {
+    pub(crate) fn follow_leader(
+        &mut self,
+        state: &PartitionState,
+        replicas: &[(NodeId, LogOffsets)],
+    ) {
         if let Some((_, offsets)) = replicas.iter().find(|(node, _)| *node == state.leader) {
             self.committed_end = offsets.high_watermark();
         }
     }
 
     /// A client was told that `batch` is committed at `offset`.
-    pub fn commit(&mut self, offset: Offset, batch: BatchName) {
+    pub(crate) fn commit(&mut self, offset: Offset, batch: BatchName) {
         let (known, at) = (
             *self.committed.entry(offset).or_insert(batch),
             *self.offsets.entry(batch).or_insert(offset),
@@ -111,7 +115,11 @@ impl History {
 
     /// Every replica that may be elected has fsynced every committed record, in a segment or in a
     /// journal. One that has reported a loss is checked again as soon as an election chooses it.
-    pub fn check_replicas(&mut self, state: &PartitionState, replicas: &[(NodeId, LogOffsets)]) {
+    pub(crate) fn check_replicas(
+        &mut self,
+        state: &PartitionState,
+        replicas: &[(NodeId, LogOffsets)],
+    ) {
         for (_, offsets) in replicas {
             self.committed_end = self.committed_end.max(offsets.high_watermark());
         }
@@ -133,7 +141,7 @@ impl History {
 
     /// At the end, the replicas are equal, have all that was committed, and have each producer's
     /// batches once and in order.
-    pub fn check_logs(&mut self, logs: &[Vec<(Offset, i32, BatchName)>]) {
+    pub(crate) fn check_logs(&mut self, logs: &[Vec<(Offset, i32, BatchName)>]) {
         let from = self.deletable;
         let kept =
             |log: &Vec<_>| log.iter().copied().filter(|(at, _, _)| *at >= from).collect::<Vec<_>>();
@@ -154,7 +162,7 @@ impl History {
         self.require(found == expected, || format!("{found} of {expected} batches are left"));
     }
 
-    pub fn digest(&self) -> u64 {
+    pub(crate) fn digest(&self) -> u64 {
         let mut hasher = DefaultHasher::new();
         self.committed.hash(&mut hasher);
         hasher.finish()

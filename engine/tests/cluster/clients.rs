@@ -24,7 +24,7 @@ use crate::{
 };
 
 /// Only compaction looks into the records, so a few bytes stand for one in the other topics.
-pub fn batch_with(
+pub(crate) fn batch_with(
     (producer, sequence): BatchName,
     now_ms: i64,
     change: impl FnOnce(&mut Header),
@@ -51,20 +51,20 @@ pub fn batch_with(
 }
 
 /// Makes the batch with this name and timestamp.
-pub type Encode = fn(BatchName, i64) -> Accepted;
+pub(crate) type Encode = fn(BatchName, i64) -> Accepted;
 
-pub fn plain_batch(name: BatchName, now_ms: i64) -> Accepted {
+pub(crate) fn plain_batch(name: BatchName, now_ms: i64) -> Accepted {
     batch_with(name, now_ms, |_| ())
 }
 
 /// Sends a batch of a new producer with `acks=1`. These make the tails that a new leader may lack.
-pub fn produce_unreplicated(machine: &Machine, partition: TopicPartition, producer: usize) {
+pub(crate) fn produce_unreplicated(machine: &Machine, partition: TopicPartition, producer: usize) {
     let producer = i64::try_from(producer).expect("small");
     produce(machine, partition, (plain_batch, (producer, 0)), 1, drop);
 }
 
 /// An idempotent producer with `acks=all`. It repeats a batch until that is acknowledged.
-pub struct Producer {
+pub(crate) struct Producer {
     encode: Encode,
     acknowledged: Rc<Cell<i32>>,
     /// The acknowledged batches of [`Producer::send_once`].
@@ -72,19 +72,19 @@ pub struct Producer {
 }
 
 impl Producer {
-    pub fn new(encode: Encode) -> Self {
+    pub(crate) fn new(encode: Encode) -> Self {
         Self { encode, acknowledged: Rc::default(), sent_once: Rc::default() }
     }
 
-    pub fn sent_once(&self) -> Vec<(Offset, BatchName)> {
+    pub(crate) fn sent_once(&self) -> Vec<(Offset, BatchName)> {
         self.sent_once.borrow().clone()
     }
 
-    pub fn acknowledged(&self) -> i32 {
+    pub(crate) fn acknowledged(&self) -> i32 {
         self.acknowledged.get()
     }
 
-    pub fn send(
+    pub(crate) fn send(
         &self,
         machine: &Machine,
         partition: TopicPartition,
@@ -99,7 +99,7 @@ impl Producer {
     }
 
     /// Sends a batch once, and only notes its acknowledgement. An unclean election may lose it.
-    pub fn send_once(&self, machine: &Machine, partition: TopicPartition, name: BatchName) {
+    pub(crate) fn send_once(&self, machine: &Machine, partition: TopicPartition, name: BatchName) {
         let (acknowledged, sent) = (self.acknowledged.clone(), self.sent_once.clone());
         produce(machine, partition, (self.encode, name), -1, move |offset| {
             sent.borrow_mut().push((offset, name));
@@ -109,7 +109,7 @@ impl Producer {
 }
 
 /// Sends one batch, and calls `acknowledged` with its offset if it is.
-pub fn produce(
+pub(crate) fn produce(
     machine: &Machine,
     partition: TopicPartition,
     (encode, name): (Encode, BatchName),
@@ -130,12 +130,16 @@ pub fn produce(
 }
 
 /// Reads the last committed records and what follows them.
-pub fn consume(machine: &Machine, partition: TopicPartition, history: &Rc<RefCell<History>>) {
+pub(crate) fn consume(
+    machine: &Machine,
+    partition: TopicPartition,
+    history: &Rc<RefCell<History>>,
+) {
     consume_with(machine, partition, history, |_, _| ());
 }
 
 /// As [`consume`], and shows the batches to `check` first.
-pub fn consume_with(
+pub(crate) fn consume_with(
     machine: &Machine,
     partition: TopicPartition,
     history: &Rc<RefCell<History>>,

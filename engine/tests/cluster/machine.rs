@@ -23,10 +23,10 @@ use crate::{
     volume::{METADATA_DIRECTORY, Volume},
 };
 
-pub const VOTERS: usize = 3;
+pub(crate) const VOTERS: usize = 3;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Ending {
+pub(crate) enum Ending {
     Kill,
     PowerCut,
     Wipe,
@@ -34,7 +34,7 @@ pub enum Ending {
 
 /// A fault under which the node's control thread still runs and answers heartbeats.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Sickness {
+pub(crate) enum Sickness {
     /// The disk has little or no free space, but the node can use the space that it frees.
     FullDisk,
     /// Another program fills the disk, and also takes all space that the node frees.
@@ -48,11 +48,11 @@ pub enum Sickness {
 }
 
 impl Sickness {
-    pub const ALL: [Self; 5] =
+    pub(crate) const ALL: [Self; 5] =
         [Self::FullDisk, Self::OverrunDisk, Self::HungDisk, Self::SlowDisk, Self::StuckShard];
 }
 
-pub struct Machine {
+pub(crate) struct Machine {
     index: usize,
     settings: Vec<String>,
     config: Arc<BrokerConfig>,
@@ -82,13 +82,13 @@ fn load(set: Vec<String>) -> Arc<BrokerConfig> {
 }
 
 impl Machine {
-    pub fn new(index: usize, wires: Rc<Wires>, settings: &[String], seed: u64) -> Self {
+    pub(crate) fn new(index: usize, wires: Rc<Wires>, settings: &[String], seed: u64) -> Self {
         Self::among(VOTERS, index, wires, settings, seed)
     }
 
     /// A node whose shards work as those of a single node do. A quorum of one stands for the
     /// metadata writer, which needs a thread.
-    pub fn alone(wires: Rc<Wires>, settings: &[String], seed: u64) -> Self {
+    pub(crate) fn alone(wires: Rc<Wires>, settings: &[String], seed: u64) -> Self {
         Self::among(1, 0, wires, settings, seed)
     }
 
@@ -132,23 +132,23 @@ impl Machine {
     }
 
     /// Gives the empty disk a cluster ID, as `storage format` does.
-    pub fn format(&self) {
+    pub(crate) fn format(&self) {
         self.cluster_id.replace(Some("formatted".to_owned()));
     }
 
     /// Gives its shards tiered storage from their next start on.
-    pub fn connect(&mut self, store: &Rc<Store>) {
+    pub(crate) fn connect(&mut self, store: &Rc<Store>) {
         self.bucket = Some(store.client(Some(self.index)));
     }
 
     /// Gives it one more setting from its next start on, or takes that away.
-    pub fn misconfigure(&mut self, setting: Option<&str>) {
+    pub(crate) fn misconfigure(&mut self, setting: Option<&str>) {
         self.config =
             load(self.settings.iter().cloned().chain(setting.map(str::to_owned)).collect());
     }
 
     /// Sets the wall clock ahead until the process ends.
-    pub fn set_clock_ahead(&self, ahead_ms: i64) {
+    pub(crate) fn set_clock_ahead(&self, ahead_ms: i64) {
         self.sim().set_clock_ahead(ahead_ms);
     }
 
@@ -156,40 +156,40 @@ impl Machine {
         self.sim.as_ref().expect("it is taken only while it is replaced")
     }
 
-    pub fn disk(&self) -> FakeDisk {
+    pub(crate) fn disk(&self) -> FakeDisk {
         self.sim().disk()
     }
 
-    pub fn process(&self) -> Option<&Rc<Process>> {
+    pub(crate) fn process(&self) -> Option<&Rc<Process>> {
         self.process.as_ref()
     }
 
     /// The shard that gets a client's request in this step, whichever shard owns the partition.
-    pub fn shard(&self) -> Option<Shard<FakeEnv>> {
+    pub(crate) fn shard(&self) -> Option<Shard<FakeEnv>> {
         self.process.as_ref()?.serving_shard(self.turn)
     }
 
     /// Runs `task` on the thread of [`Machine::shard`].
-    pub fn spawn(&self, task: impl Future<Output = ()> + 'static) {
+    pub(crate) fn spawn(&self, task: impl Future<Output = ()> + 'static) {
         self.shard().expect("the node serves clients").env().spawn(task);
     }
 
     /// The shards that have opened their logs.
-    pub fn shards(&self) -> Vec<Shard<FakeEnv>> {
+    pub(crate) fn shards(&self) -> Vec<Shard<FakeEnv>> {
         self.process.as_ref().map(|it| it.shards()).unwrap_or_default()
     }
 
     /// The shard that owns a partition.
-    pub fn owner(&self, id: TopicPartition) -> Option<Shard<FakeEnv>> {
+    pub(crate) fn owner(&self, id: TopicPartition) -> Option<Shard<FakeEnv>> {
         self.process.as_ref()?.owner(id)
     }
 
-    pub fn log_of(&self, id: TopicPartition) -> Option<Rc<Log<FakeEnv>>> {
+    pub(crate) fn log_of(&self, id: TopicPartition) -> Option<Rc<Log<FakeEnv>>> {
         self.owner(id)?.log_of(id)
     }
 
     /// Lets time pass, in which a healthy disk completes at most so many operations.
-    pub fn advance(&mut self, duration: Duration, operations: usize, random: &mut Random) {
+    pub(crate) fn advance(&mut self, duration: Duration, operations: usize, random: &mut Random) {
         self.turn = random.below(6);
         let operations = match self.sickness {
             Some(Sickness::HungDisk) => 0,
@@ -202,7 +202,7 @@ impl Machine {
         }
     }
 
-    pub fn end(&mut self, ending: Ending, seed: u64) {
+    pub(crate) fn end(&mut self, ending: Ending, seed: u64) {
         self.process.take().inspect(|process| process.end());
         let sim = self.sim.take().expect("a machine has an executor");
         self.sim = Some(match ending {
@@ -220,7 +220,7 @@ impl Machine {
     }
 
     /// Starts the process with one to three shards, unless it runs.
-    pub fn start(&mut self, random: &mut Random) {
+    pub(crate) fn start(&mut self, random: &mut Random) {
         if self.process.is_some() {
             return;
         }
@@ -243,7 +243,7 @@ impl Machine {
     }
 
     /// Begins a controlled shutdown, which ends with a kill unless it `is_clean`.
-    pub fn shut_down(&self, is_clean: bool) {
+    pub(crate) fn shut_down(&self, is_clean: bool) {
         if let Some(process) = self.process.clone() {
             self.sim().env().spawn(Box::pin(process.leave(is_clean)));
         }
@@ -277,12 +277,12 @@ impl Machine {
 // What an operator does with it.
 impl Machine {
     /// A snapshot of its disk.
-    pub fn volume(&self) -> Volume {
+    pub(crate) fn volume(&self) -> Volume {
         Volume::copy_of(&self.disk(), self.cluster_id.borrow().clone())
     }
 
     /// Replaces the disk of the stopped machine.
-    pub fn mount(&mut self, volume: &Volume, seed: u64) {
+    pub(crate) fn mount(&mut self, volume: &Volume, seed: u64) {
         assert!(self.process.is_none(), "a volume is not in use");
         self.end(Ending::Wipe, seed);
         volume.write_to(self.sim());
@@ -290,7 +290,7 @@ impl Machine {
     }
 
     /// Runs `millrace cluster recover-quorum` on the stopped machine.
-    pub fn recover_quorum(&self) {
+    pub(crate) fn recover_quorum(&self) {
         let node = self.config.member().expect("valid").node;
         self.disk().edit(&Path::new(METADATA_DIRECTORY).join("quorum"), |file| {
             *file =
@@ -301,29 +301,29 @@ impl Machine {
 
 // What is wrong with it.
 impl Machine {
-    pub fn set_paused(&mut self, is_paused: bool) {
+    pub(crate) fn set_paused(&mut self, is_paused: bool) {
         self.is_paused = is_paused;
     }
 
     /// Makes each fsync take a random time in this range, until the process ends.
-    pub fn set_sync_ms(&self, range: Option<(usize, usize)>) {
+    pub(crate) fn set_sync_ms(&self, range: Option<(usize, usize)>) {
         self.sim().set_sync_ms(range);
     }
 
-    pub fn cap_disk(&mut self, requests_per_step: usize) {
+    pub(crate) fn cap_disk(&mut self, requests_per_step: usize) {
         self.disk_cap = Some(requests_per_step);
     }
 
-    pub fn sickness(&self) -> Option<Sickness> {
+    pub(crate) fn sickness(&self) -> Option<Sickness> {
         self.sickness
     }
 
-    pub fn has_been_full(&self) -> bool {
+    pub(crate) fn has_been_full(&self) -> bool {
         self.has_been_full
     }
 
     /// Replaces the machine's sickness. That of a disk outlasts restarts.
-    pub fn sicken(&mut self, sickness: Sickness, random: &mut Random) {
+    pub(crate) fn sicken(&mut self, sickness: Sickness, random: &mut Random) {
         self.cure();
         self.sickness = Some(sickness);
         self.has_been_full |= matches!(sickness, Sickness::FullDisk | Sickness::OverrunDisk);
@@ -339,26 +339,26 @@ impl Machine {
         }
     }
 
-    pub fn cure(&mut self) {
+    pub(crate) fn cure(&mut self) {
         if self.sickness.take().is_some() {
             self.disk().set_room(usize::MAX);
             self.sim().set_stuck_thread(None);
         }
     }
 
-    pub fn is_damaged(&self) -> bool {
+    pub(crate) fn is_damaged(&self) -> bool {
         self.is_damaged
     }
 
     /// Notes that a file was corrupted or lost. The node scrubs its logs often from now on.
-    pub fn mark_damaged(&mut self) {
+    pub(crate) fn mark_damaged(&mut self) {
         self.is_damaged = true;
         self.process.iter().for_each(|process| process.scrub());
     }
 
     /// A damaged node may open a log that lacks committed records while the metadata still calls
     /// the replica electable. It is fenced then, and must report the loss before it is unfenced.
-    pub fn may_be_assessing_damage(&self) -> bool {
+    pub(crate) fn may_be_assessing_damage(&self) -> bool {
         self.is_damaged && !self.process.as_ref().is_some_and(|it| it.has_started())
     }
 }

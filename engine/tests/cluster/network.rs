@@ -16,7 +16,7 @@ use millrace_engine::io::{
 };
 
 /// A queue that one task waits for.
-pub struct Inbox<T>(RefCell<(VecDeque<T>, Option<Waker>)>);
+pub(crate) struct Inbox<T>(RefCell<(VecDeque<T>, Option<Waker>)>);
 
 impl<T> Default for Inbox<T> {
     fn default() -> Self {
@@ -25,13 +25,13 @@ impl<T> Default for Inbox<T> {
 }
 
 impl<T> Inbox<T> {
-    pub fn push(&self, item: T) {
+    pub(crate) fn push(&self, item: T) {
         let (queue, waker) = &mut *self.0.borrow_mut();
         queue.push_back(item);
         waker.take().into_iter().for_each(Waker::wake);
     }
 
-    pub async fn next(&self) -> T {
+    pub(crate) async fn next(&self) -> T {
         poll_fn(|context| {
             let (queue, waker) = &mut *self.0.borrow_mut();
             *waker = Some(context.waker().clone());
@@ -131,16 +131,16 @@ impl Drop for SimLink {
 
 /// The link between one node and all others. Its figures hold in each direction.
 #[derive(Clone, Copy, Debug)]
-pub struct SlowLink {
+pub(crate) struct SlowLink {
     pub node: usize,
     pub round_trip_ms: usize,
     pub bytes_per_ms: usize,
 }
 
-pub type Backlog = Rc<Inbox<(Rc<dyn Link>, Destination)>>;
+pub(crate) type Backlog = Rc<Inbox<(Rc<dyn Link>, Destination)>>;
 
 #[derive(Default)]
-pub struct Wires {
+pub(crate) struct Wires {
     pipes: RefCell<Vec<Rc<Pipe>>>,
     listeners: RefCell<BTreeMap<usize, Backlog>>,
     powered_off: RefCell<BTreeSet<usize>>,
@@ -154,18 +154,18 @@ pub struct Wires {
     connecting: RefCell<Vec<(usize, Rc<Inbox<()>>)>>,
 }
 
-pub fn address_of(node: usize) -> String {
+pub(crate) fn address_of(node: usize) -> String {
     format!("node:{}", node + 1)
 }
 
 impl Wires {
-    pub fn listen(&self, node: usize) -> Backlog {
+    pub(crate) fn listen(&self, node: usize) -> Backlog {
         self.powered_off.borrow_mut().remove(&node);
         self.listeners.borrow_mut().entry(node).or_default().clone()
     }
 
     /// The node's process has ended. Without power, its peers are not told.
-    pub fn disconnect(&self, node: usize, has_power: bool) {
+    pub(crate) fn disconnect(&self, node: usize, has_power: bool) {
         self.listeners.borrow_mut().remove(&node);
         if !has_power {
             self.powered_off.borrow_mut().insert(node);
@@ -176,11 +176,11 @@ impl Wires {
         }
     }
 
-    pub fn block(&self, from: usize, to: usize) {
+    pub(crate) fn block(&self, from: usize, to: usize) {
         self.blocked.borrow_mut().insert((from, to));
     }
 
-    pub fn strand(&self, node: usize) {
+    pub(crate) fn strand(&self, node: usize) {
         self.stranded.borrow_mut().insert(node);
     }
 
@@ -189,16 +189,16 @@ impl Wires {
         (pipe.is_control && is_stranded) || self.blocked.borrow().contains(&(pipe.from, pipe.to))
     }
 
-    pub fn heal(&self) {
+    pub(crate) fn heal(&self) {
         self.stranded.borrow_mut().clear();
         self.blocked.borrow_mut().clear();
     }
 
-    pub fn corrupt_next(&self) {
+    pub(crate) fn corrupt_next(&self) {
         self.must_corrupt.set(true);
     }
 
-    pub fn slow_down(&self, link: SlowLink) {
+    pub(crate) fn slow_down(&self, link: SlowLink) {
         self.slow_link.set(Some(link));
     }
 
@@ -207,7 +207,7 @@ impl Wires {
     }
 
     /// Lets the slow link carry what it can until `now_ms`. Connections get equal shares.
-    pub fn advance(&self, now_ms: usize) {
+    pub(crate) fn advance(&self, now_ms: usize) {
         let elapsed_ms = now_ms - self.now_ms.replace(now_ms);
         let Some(link) = self.slow_link.get() else { return };
         let mut connecting = self.connecting.borrow_mut();
@@ -226,7 +226,7 @@ impl Wires {
     }
 
     /// Delivers some of what is in flight.
-    pub fn deliver(&self, random: &mut Random) {
+    pub(crate) fn deliver(&self, random: &mut Random) {
         self.pipes.borrow_mut().retain(|pipe| {
             pipe.is_cut.set(self.is_blocked(pipe));
             if self.slow_link_between(pipe.from, pipe.to).is_some() {
@@ -253,7 +253,7 @@ impl Wires {
 }
 
 /// The network as one node sees it.
-pub struct Interface(pub Rc<Wires>, pub usize);
+pub(crate) struct Interface(pub Rc<Wires>, pub usize);
 
 impl Network for Interface {
     fn connect<'a>(

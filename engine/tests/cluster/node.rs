@@ -38,13 +38,13 @@ use crate::network::{Backlog, Interface};
 const LOG_DIRECTORY: &str = "/data";
 
 /// The pause between two rounds of scrubbing on a damaged node.
-pub const SCRUB_INTERVAL_MS: usize = 500;
+pub(crate) const SCRUB_INTERVAL_MS: usize = 500;
 
 /// How often a tiered partition's leader looks for work.
-pub const TIER_INTERVAL_MS: usize = 20;
+pub(crate) const TIER_INTERVAL_MS: usize = 20;
 
 /// What a process gets from its machine.
-pub struct Setup {
+pub(crate) struct Setup {
     pub options: NodeOptions,
     pub network: Rc<Interface>,
     pub backlog: Backlog,
@@ -65,7 +65,7 @@ enum Shutdown {
 }
 
 /// What the simulator can see of a running process.
-pub struct Process {
+pub(crate) struct Process {
     control: RefCell<Option<Node>>,
     status: SharedStatus,
     /// Each shard, once it has opened its logs.
@@ -82,7 +82,7 @@ pub struct Process {
 }
 
 impl Process {
-    pub fn start(sim: &Sim, setup: Setup) -> Rc<Self> {
+    pub(crate) fn start(sim: &Sim, setup: Setup) -> Rc<Self> {
         let Setup { options, network, backlog, cluster_id, bucket, place, is_alone } = setup;
         let count = usize::from(options.registration.as_ref().expect("it is a broker").shards);
         let (env, incarnation, status) = (sim.env(), options.incarnation, options.status.clone());
@@ -124,67 +124,67 @@ impl Process {
     }
 
     /// Drops the handles that refer back to the process.
-    pub fn end(&self) {
+    pub(crate) fn end(&self) {
         drop((self.control.take(), self.shards.take(), self.feed.take()));
     }
 
-    pub fn control(&self) -> Option<Node> {
+    pub(crate) fn control(&self) -> Option<Node> {
         self.control.borrow().clone()
     }
 
-    pub fn status(&self) -> &SharedStatus {
+    pub(crate) fn status(&self) -> &SharedStatus {
         &self.status
     }
 
     /// The newest metadata of the control thread.
-    pub fn image(&self) -> Option<Arc<Image>> {
+    pub(crate) fn image(&self) -> Option<Arc<Image>> {
         self.image.borrow().clone()
     }
 
-    pub fn take_failure(&self) -> Option<String> {
+    pub(crate) fn take_failure(&self) -> Option<String> {
         self.failure.take()
     }
 
-    pub fn has_started(&self) -> bool {
+    pub(crate) fn has_started(&self) -> bool {
         self.has_started.get()
     }
 
-    pub fn has_been_online(&self) -> bool {
+    pub(crate) fn has_been_online(&self) -> bool {
         self.is_online.get()
     }
 
-    pub fn is_online(&self) -> bool {
+    pub(crate) fn is_online(&self) -> bool {
         self.is_online.get() && self.shutdown.get() == Shutdown::None
     }
 
-    pub fn has_left(&self) -> bool {
+    pub(crate) fn has_left(&self) -> bool {
         self.shutdown.get() == Shutdown::Done
     }
 
-    pub fn shards(&self) -> Vec<Shard<FakeEnv>> {
+    pub(crate) fn shards(&self) -> Vec<Shard<FakeEnv>> {
         self.shards.borrow().iter().flatten().cloned().collect()
     }
 
-    pub fn serving_shard(&self, turn: usize) -> Option<Shard<FakeEnv>> {
+    pub(crate) fn serving_shard(&self, turn: usize) -> Option<Shard<FakeEnv>> {
         let shards = self.shards.borrow();
         shards[turn % shards.len()].clone().filter(|_| self.shutdown.get() < Shutdown::ClosingLogs)
     }
 
-    pub fn owner(&self, id: TopicPartition) -> Option<Shard<FakeEnv>> {
+    pub(crate) fn owner(&self, id: TopicPartition) -> Option<Shard<FakeEnv>> {
         let shards = self.shards.borrow();
         let owner = shards.iter().flatten().next()?.owner(id);
         shards[usize::from(owner.0)].clone()
     }
 
     /// Makes every shard scrub its logs from now on.
-    pub fn scrub(&self) {
+    pub(crate) fn scrub(&self) {
         if !self.is_scrubbing.replace(true) {
             self.shards().iter().for_each(start_scrubber);
         }
     }
 
     /// Hands the partitions and the quorum over. If the shutdown `is_clean`, it closes the logs.
-    pub async fn leave(self: Rc<Self>, is_clean: bool) {
+    pub(crate) async fn leave(self: Rc<Self>, is_clean: bool) {
         let Some(node) = self.control().filter(|_| self.shutdown.get() == Shutdown::None) else {
             return;
         };

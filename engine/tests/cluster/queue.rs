@@ -16,10 +16,10 @@ use millrace_engine::{
 use crate::machine::Machine;
 
 /// Begins the text of the violation in which a finished record is delivered.
-pub const RETURNED: &str = "a record returned";
+pub(crate) const RETURNED: &str = "a record returned";
 
 /// Locks are short, so that some expire.
-pub const SETTINGS: [&str; 3] = [
+pub(crate) const SETTINGS: [&str; 3] = [
     "group.share.delivery.count.limit=10",
     "group.share.min.record.lock.duration.ms=1000",
     "group.share.record.lock.duration.ms=2500",
@@ -83,18 +83,18 @@ impl Ledger {
 
 /// The group's consumers, and what they have seen.
 #[derive(Clone)]
-pub struct Queue {
+pub(crate) struct Queue {
     partitions: Vec<TopicPartition>,
     ledger: Rc<RefCell<Ledger>>,
 }
 
 impl Queue {
-    pub fn new(partitions: Vec<TopicPartition>) -> Self {
+    pub(crate) fn new(partitions: Vec<TopicPartition>) -> Self {
         Self { partitions, ledger: Rc::default() }
     }
 
     /// Creates the group with the start offsets 0, if `machine` coordinates it.
-    pub fn create(&self, machine: &Machine) {
+    pub(crate) fn create(&self, machine: &Machine) {
         let (Some(shard), mut reset) = (machine.shard(), ResetOffsets::default()) else { return };
         reset.group = GROUP.to_owned();
         reset.starts = self.partitions.iter().map(|id| (*id, Offset(0))).collect();
@@ -102,7 +102,7 @@ impl Queue {
     }
 
     /// Now and then starts a consumer, or describes the group's offsets.
-    pub fn step(&self, machines: &[Machine], random: &mut Random) -> Result<(), String> {
+    pub(crate) fn step(&self, machines: &[Machine], random: &mut Random) -> Result<(), String> {
         let (machine, queue) = (&machines[random.below(machines.len())], self.clone());
         match (machine.shard(), random.below(20)) {
             (Some(shard), 0) => machine.spawn(Box::pin(queue.consume(shard, random.bits()))),
@@ -112,16 +112,20 @@ impl Queue {
         self.ledger.borrow().violation.clone().map_or(Ok(()), Err)
     }
 
-    pub fn confirmations(&self) -> usize {
+    pub(crate) fn confirmations(&self) -> usize {
         self.ledger.borrow().confirmations
     }
 
-    pub fn start(&self, at: usize) -> Option<Offset> {
+    pub(crate) fn start(&self, at: usize) -> Option<Offset> {
         self.ledger.borrow().starts.get(at).copied()
     }
 
     /// Each of these records must have been processed, or have reached the delivery limit.
-    pub fn check_none_skipped(&self, at: usize, mut offsets: Range<i64>) -> Result<(), String> {
+    pub(crate) fn check_none_skipped(
+        &self,
+        at: usize,
+        mut offsets: Range<i64>,
+    ) -> Result<(), String> {
         let ledger = self.ledger.borrow();
         offsets.try_for_each(|offset| match ledger.fates.get(&(self.partitions[at], offset)) {
             Some(fate) if fate.is_processed || fate.delivered.1 == DELIVERY_LIMIT => Ok(()),

@@ -18,16 +18,16 @@ use millrace_engine::{
 use crate::machine::Machine;
 
 /// Begins the text of the violation in which an ID has a second schema.
-pub const REUSED: &str = "registry rule 1";
+pub(crate) const REUSED: &str = "registry rule 1";
 
 /// Begins the text of the violation in which a node does not find an acknowledged schema.
-pub const UNKNOWN: &str = "registry rule 4";
+pub(crate) const UNKNOWN: &str = "registry rule 4";
 
 /// The key of the record with the highest ID, which a deletion saves. Other keys are IDs.
 const HIGHEST: &str = "highest";
 
 /// Its tombstones and segments are short-lived, so that readers meet a compacted log.
-pub fn topic() -> NewTopic {
+pub(crate) fn topic() -> NewTopic {
     let configs = [
         ("cleanup.policy", "compact"),
         ("delete.retention.ms", "500"),
@@ -100,15 +100,15 @@ impl Ledger {
 
 /// The registries, and what their clients have been told.
 #[derive(Clone, Default)]
-pub struct Registries(Rc<RefCell<Ledger>>);
+pub(crate) struct Registries(Rc<RefCell<Ledger>>);
 
 impl Registries {
-    pub fn acknowledged(&self) -> usize {
+    pub(crate) fn acknowledged(&self) -> usize {
         self.0.borrow().acknowledged
     }
 
     /// Now and then starts a request on some node, which may know only a stale leader.
-    pub fn step(&self, machines: &[Machine], random: &mut Random) -> Result<(), String> {
+    pub(crate) fn step(&self, machines: &[Machine], random: &mut Random) -> Result<(), String> {
         let machine = &machines[random.below(machines.len())];
         if let Some(shard) = machine.shard().filter(|_| random.chance(20)) {
             let is_new = random.chance(5);
@@ -119,7 +119,7 @@ impl Registries {
     }
 
     /// A new registry on `machine` looks up every live ID, and then calls `done`.
-    pub fn audit(&self, machine: &Machine, done: impl FnOnce() + 'static) {
+    pub(crate) fn audit(&self, machine: &Machine, done: impl FnOnce() + 'static) {
         let (Some(shard), this) = (machine.shard(), self.clone()) else { return };
         machine.spawn(Box::pin(async move {
             this.look_up(&shard, &mut Replica::default())

@@ -19,10 +19,10 @@ use millrace_engine::{
 use crate::machine::Machine;
 
 /// Begins the text of the violation in which a fetch does not visit a partition that has changed.
-pub const OUTDATED: &str = "an outdated response";
+pub(crate) const OUTDATED: &str = "an outdated response";
 
 /// Begins the text of the violation in which a fetch sleeps although it has something to return.
-pub const NOT_WOKEN: &str = "a lost wake-up";
+pub(crate) const NOT_WOKEN: &str = "a lost wake-up";
 
 /// A fetch must have returned by the time that so many plain ones in a row have found news.
 const PLAIN_FETCHES_AHEAD: usize = 20;
@@ -38,11 +38,11 @@ struct Seen {
 
 /// All such consumers of a run.
 #[derive(Clone, Default)]
-pub struct Watchers(Rc<RefCell<Seen>>);
+pub(crate) struct Watchers(Rc<RefCell<Seen>>);
 
 impl Watchers {
     /// Now and then starts a consumer of `partitions`.
-    pub fn step(
+    pub(crate) fn step(
         &self,
         partitions: Vec<TopicPartition>,
         machines: &[Machine],
@@ -60,7 +60,7 @@ impl Watchers {
     }
 
     /// Whether both checks have had something to check.
-    pub fn have_worked(&self) -> bool {
+    pub(crate) fn have_worked(&self) -> bool {
         self.0.borrow().remembered > 0 && self.0.borrow().woken > 0
     }
 

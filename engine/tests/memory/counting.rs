@@ -15,7 +15,7 @@ thread_local! {
 
 /// What a piece of work took from the allocator.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Counts {
+pub(crate) struct Counts {
     /// Allocations and reallocations.
     pub calls: u64,
     /// Bytes taken and not given back.
@@ -30,7 +30,7 @@ struct Counting;
 /// Tells `observer` of every allocation of the process from now on; it must not allocate itself.
 /// Only the first observer counts.
 #[allow(dead_code, reason = "not every test that counts looks at other threads")]
-pub fn observe(observer: fn(usize)) {
+pub(crate) fn observe(observer: fn(usize)) {
     OBSERVER.get_or_init(|| observer);
 }
 
@@ -88,13 +88,13 @@ static COUNTING: Counting = Counting;
 
 /// What this thread has taken so far: only a later look tells something.
 #[allow(dead_code, reason = "for work that is not done in one call")]
-pub fn so_far() -> Counts {
+pub(crate) fn so_far() -> Counts {
     COUNTS.get()
 }
 
 /// Does `work` and says what this thread took for it.
 #[allow(dead_code, reason = "not every test that counts looks at its own thread")]
-pub fn counted<T>(work: impl FnOnce() -> T) -> (T, Counts) {
+pub(crate) fn counted<T>(work: impl FnOnce() -> T) -> (T, Counts) {
     COUNTS.set(Counts { calls: 0, live: 0, peak: 0 });
     let result = work();
     (result, COUNTS.get())

@@ -4,7 +4,7 @@
 const BURST_NS: u64 = 10_000_000;
 
 #[derive(Clone, Copy, Debug)]
-pub struct Model {
+pub(crate) struct Model {
     pub latency_us: u64,
     pub requests_per_s: u64,
     pub mb_per_s: u64,
@@ -13,26 +13,26 @@ pub struct Model {
 }
 
 /// A basic cloud volume.
-pub const VOLUME: Model =
+pub(crate) const VOLUME: Model =
     Model { latency_us: 1_000, requests_per_s: 3_000, mb_per_s: 125, flush_us: 0 };
 /// A tenth of a server's NVMe drive.
-pub const DRIVE: Model =
+pub(crate) const DRIVE: Model =
     Model { latency_us: 30, requests_per_s: 30_000, mb_per_s: 200, flush_us: 0 };
 /// A drive that no shard can fill.
-pub const FAST: Model =
+pub(crate) const FAST: Model =
     Model { latency_us: 20, requests_per_s: 1_000_000, mb_per_s: 8_000, flush_us: 0 };
 /// A desktop's SSD, which has a volatile cache.
-pub const CACHED: Model =
+pub(crate) const CACHED: Model =
     Model { latency_us: 80, requests_per_s: 20_000, mb_per_s: 150, flush_us: 300 };
 /// Network storage in another building.
-pub const DISTANT: Model =
+pub(crate) const DISTANT: Model =
     Model { latency_us: 10_000, requests_per_s: 5_000, mb_per_s: 100, flush_us: 0 };
 /// A small cloud volume with few requests for its bandwidth.
-pub const FEW_REQUESTS: Model =
+pub(crate) const FEW_REQUESTS: Model =
     Model { latency_us: 2_000, requests_per_s: 500, mb_per_s: 100, flush_us: 0 };
 
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Counters {
+pub(crate) struct Counters {
     pub requests: u64,
     pub bytes: u64,
     pub flushes: u64,
@@ -41,7 +41,7 @@ pub struct Counters {
     pub zero_bytes: u64,
 }
 
-pub struct Device {
+pub(crate) struct Device {
     pub model: Model,
     pub counters: Counters,
     requests_until_ns: u64,
@@ -50,13 +50,13 @@ pub struct Device {
 }
 
 impl Device {
-    pub fn new(model: Model) -> Self {
+    pub(crate) fn new(model: Model) -> Self {
         let counters = Counters::default();
         Self { model, counters, requests_until_ns: 0, bytes_until_ns: 0, last_completion_ns: 0 }
     }
 
     /// When a request that arrives now completes. `percent` varies its latency.
-    pub fn transfer(&mut self, now_ns: u64, bytes: u64, percent: u64) -> u64 {
+    pub(crate) fn transfer(&mut self, now_ns: u64, bytes: u64, percent: u64) -> u64 {
         self.counters.requests += 1;
         self.counters.bytes += bytes;
         let admitted_ns = self.requests_until_ns.max(now_ns.saturating_sub(BURST_NS));
@@ -69,7 +69,7 @@ impl Device {
     }
 
     /// The same for a flush, during which nothing is transferred. It overtakes no request.
-    pub fn flush(&mut self, now_ns: u64) -> u64 {
+    pub(crate) fn flush(&mut self, now_ns: u64) -> u64 {
         if self.model.flush_us == 0 {
             return now_ns;
         }

@@ -58,7 +58,7 @@ struct Core {
 }
 
 /// All cores and their clock.
-pub struct World {
+pub(crate) struct World {
     now_ns: Cell<u64>,
     cores: RefCell<Vec<Core>>,
     tasks: RefCell<Vec<Task>>,
@@ -73,7 +73,7 @@ pub struct World {
 }
 
 impl World {
-    pub fn new(shards: usize, seed: u64) -> Rc<Self> {
+    pub(crate) fn new(shards: usize, seed: u64) -> Rc<Self> {
         Rc::new(Self {
             now_ns: Cell::new(1_000_000_000),
             cores: RefCell::new((0..shards).map(|_| Core::default()).collect()),
@@ -87,25 +87,25 @@ impl World {
         })
     }
 
-    pub fn shard(self: &Rc<Self>, core: usize) -> Shard {
+    pub(crate) fn shard(self: &Rc<Self>, core: usize) -> Shard {
         Shard { world: self.clone(), core }
     }
 
-    pub fn now_ns(&self) -> u64 {
+    pub(crate) fn now_ns(&self) -> u64 {
         self.now_ns.get() + self.charged_ns.get()
     }
 
     /// Adds CPU time to the poll in progress.
-    pub fn charge(&self, ns: u64) {
+    pub(crate) fn charge(&self, ns: u64) {
         self.charged_ns.update(|sum| sum + ns);
     }
 
     /// The CPU time of all shards.
-    pub fn busy_ns(&self) -> u64 {
+    pub(crate) fn busy_ns(&self) -> u64 {
         self.cores.borrow().iter().map(|core| core.busy_ns).sum()
     }
 
-    pub fn below(&self, bound: usize) -> usize {
+    pub(crate) fn below(&self, bound: usize) -> usize {
         self.random.borrow_mut().below(bound)
     }
 
@@ -115,7 +115,7 @@ impl World {
         key
     }
 
-    pub async fn sleep_until(&self, at_ns: u64) {
+    pub(crate) async fn sleep_until(&self, at_ns: u64) {
         struct Timer<'a>(&'a World, (u64, u64));
         impl Drop for Timer<'_> {
             fn drop(&mut self) {
@@ -136,7 +136,7 @@ impl World {
     }
 
     /// Runs everything that happens within `duration`.
-    pub fn run(&self, duration: Duration) {
+    pub(crate) fn run(&self, duration: Duration) {
         let end_ns = self.now_ns.get() + nanos(duration);
         loop {
             self.queue_woken();
@@ -202,20 +202,20 @@ impl World {
     }
 
     /// Drops all tasks, which hold the world.
-    pub fn end(&self) {
+    pub(crate) fn end(&self) {
         let futures: Vec<_> =
             self.tasks.borrow_mut().iter_mut().map(|it| it.future.take()).collect();
         drop(futures);
     }
 }
 
-pub fn nanos(duration: Duration) -> u64 {
+pub(crate) fn nanos(duration: Duration) -> u64 {
     u64::try_from(duration.as_nanos()).expect("a run is short")
 }
 
 /// The environment of one core.
 #[derive(Clone)]
-pub struct Shard {
+pub(crate) struct Shard {
     world: Rc<World>,
     core: usize,
 }

@@ -36,14 +36,14 @@ const REQUEST_BYTES_MAX: u64 = 1 << 20;
 const BLOCK_BYTES: u64 = 4_096;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Kind {
+pub(crate) enum Kind {
     /// A commit of its log is one request.
     Xfs,
     /// A commit is two requests in a row, and one flush covers all overwrites.
     Ext4,
 }
 
-pub struct FileSystem {
+pub(crate) struct FileSystem {
     world: Rc<World>,
     kind: Kind,
     device: RefCell<Device>,
@@ -67,7 +67,7 @@ struct Inode {
 }
 
 impl FileSystem {
-    pub fn new(world: Rc<World>, kind: Kind, model: Model) -> Rc<Self> {
+    pub(crate) fn new(world: Rc<World>, kind: Kind, model: Model) -> Rc<Self> {
         Rc::new(Self {
             world,
             kind,
@@ -82,17 +82,17 @@ impl FileSystem {
     }
 
     /// Lets the device have this speed from now on.
-    pub fn set_model(&self, model: Model) {
+    pub(crate) fn set_model(&self, model: Model) {
         self.is_instant.set(false);
         self.device.borrow_mut().model = model;
     }
 
     /// Lets everything take no time, until the next [`FileSystem::set_model`].
-    pub fn skip_time(&self) {
+    pub(crate) fn skip_time(&self) {
         self.is_instant.set(true);
     }
 
-    pub fn counters(&self) -> Counters {
+    pub(crate) fn counters(&self) -> Counters {
         self.device.borrow().counters
     }
 
@@ -155,7 +155,7 @@ impl FileSystem {
 }
 
 #[derive(Clone)]
-pub struct Handle(pub Rc<FileSystem>);
+pub(crate) struct Handle(pub Rc<FileSystem>);
 
 impl Disk for Handle {
     type File = File;
@@ -240,7 +240,7 @@ impl Disk for Handle {
 }
 
 #[derive(Clone)]
-pub struct File {
+pub(crate) struct File {
     system: Rc<FileSystem>,
     inode: Rc<Inode>,
     is_journal: bool,

@@ -8,7 +8,7 @@ use crate::{
 };
 
 /// Many producers whose keys spread two records over each of many partitions.
-pub const KEYED: Load = Load {
+pub(crate) const KEYED: Load = Load {
     topics: 1,
     logs: 192,
     batches: 32,
@@ -19,11 +19,11 @@ pub const KEYED: Load = Load {
     is_synced: true,
 };
 /// Full batches for a thousand partitions.
-pub const WIDE: Load =
+pub(crate) const WIDE: Load =
     Load { logs: 1_000, batches: 60, batch_bytes: 15_500, producers: 12, ..KEYED };
-pub const ONE_PRODUCER: Load = Load { logs: 12, batches: 12, producers: 1, ..WIDE };
+pub(crate) const ONE_PRODUCER: Load = Load { logs: 12, batches: 12, producers: 1, ..WIDE };
 /// A quiet topic.
-pub const LIGHT: Load = Load {
+pub(crate) const LIGHT: Load = Load {
     logs: 1,
     batches: 1,
     batch_bytes: 200,
@@ -33,13 +33,13 @@ pub const LIGHT: Load = Load {
 };
 
 #[derive(Clone, Copy, Default)]
-pub struct Seen {
+pub(crate) struct Seen {
     pub mb_per_s: f64,
     pub median_ms: f64,
     pub p99_ms: f64,
 }
 
-pub struct Outcome {
+pub(crate) struct Outcome {
     /// What each load has seen.
     pub loads: Vec<Seen>,
     /// The device's bytes for each acknowledged byte, and its requests for each of the producers'.
@@ -70,25 +70,25 @@ impl fmt::Display for Outcome {
 }
 
 /// A node under its loads.
-pub struct Run {
+pub(crate) struct Run {
     pub node: Node,
     loads: Vec<(Load, Rc<Acknowledged>)>,
 }
 
 impl Run {
-    pub fn start(node: Node, loads: &[Load]) -> Self {
+    pub(crate) fn start(node: Node, loads: &[Load]) -> Self {
         let mut run = Self { node, loads: Vec::new() };
         run.replace_loads(loads);
         run
     }
 
-    pub fn replace_loads(&mut self, loads: &[Load]) {
+    pub(crate) fn replace_loads(&mut self, loads: &[Load]) {
         self.loads.iter().for_each(|(_, old)| old.is_stopped.set(true));
         self.loads = loads.iter().copied().zip(self.node.start(loads)).collect();
     }
 
     /// Lets `warm_up_s` pass, and measures the next `seconds`.
-    pub fn measure(&self, warm_up_s: f64, seconds: f64) -> Outcome {
+    pub(crate) fn measure(&self, warm_up_s: f64, seconds: f64) -> Outcome {
         let Node { world, file_system, .. } = &self.node;
         world.run(Duration::from_secs_f64(warm_up_s));
         self.loads.iter().for_each(|(_, load)| drop(load.latencies_ns.take()));

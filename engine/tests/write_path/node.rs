@@ -47,7 +47,7 @@ const ROUND_TRIP: Duration = Duration::from_micros(100);
 
 /// Producers that write to the same topics.
 #[derive(Clone, Copy, Debug)]
-pub struct Load {
+pub(crate) struct Load {
     pub topics: usize,
     /// The logs of all its topics. A request has a batch for each of so many neighbours.
     pub logs: usize,
@@ -62,18 +62,18 @@ pub struct Load {
 }
 
 impl Load {
-    pub fn request_bytes(self) -> usize {
+    pub(crate) fn request_bytes(self) -> usize {
         self.batches * self.batch_bytes
     }
 
-    pub fn paced(self, mb_per_s: u64) -> Self {
+    pub(crate) fn paced(self, mb_per_s: u64) -> Self {
         Self { requests_per_s: Some(mb_per_s * 1_000_000 / self.request_bytes() as u64), ..self }
     }
 }
 
 /// The requests of one load that were acknowledged.
 #[derive(Default)]
-pub struct Acknowledged {
+pub(crate) struct Acknowledged {
     /// From the time at which each was due.
     pub latencies_ns: RefCell<Vec<u64>>,
     pub is_stopped: Cell<bool>,
@@ -134,7 +134,7 @@ struct Owner {
     mailbox: Rc<Mailbox>,
 }
 
-pub struct Node {
+pub(crate) struct Node {
     pub world: Rc<World>,
     pub file_system: Rc<FileSystem>,
     pub health: DiskHealth,
@@ -145,7 +145,7 @@ pub struct Node {
 }
 
 impl Node {
-    pub fn new(model: Model, kind: Kind, shards: usize) -> Self {
+    pub(crate) fn new(model: Model, kind: Kind, shards: usize) -> Self {
         let world = World::new(shards, 1);
         let file_system = FileSystem::new(world.clone(), kind, model);
         file_system.set_model(model);
@@ -172,7 +172,7 @@ impl Node {
     }
 
     /// Creates the logs of each load, which takes no time, and starts the producers.
-    pub fn start(&self, loads: &[Load]) -> Vec<Rc<Acknowledged>> {
+    pub(crate) fn start(&self, loads: &[Load]) -> Vec<Rc<Acknowledged>> {
         let logs: Vec<_> = loads.iter().map(|load| self.create(*load)).collect();
         self.file_system.set_model(self.model);
         loads.iter().zip(logs).map(|(load, logs)| self.start_producers(*load, logs)).collect()
@@ -253,7 +253,7 @@ impl Node {
 
     /// Lets the first shard stand still for 10 ms twice a second, as on a virtual machine. The
     /// backlog of such a stall makes a steady topic bulk.
-    pub fn add_stalls(&self) {
+    pub(crate) fn add_stalls(&self) {
         let (world, shard) = (self.world.clone(), self.owners[0].shard.clone());
         self.owners[0].shard.spawn(async move {
             loop {
@@ -264,7 +264,7 @@ impl Node {
     }
 
     /// The sum of the admission windows.
-    pub fn admission_bytes(&self) -> u64 {
+    pub(crate) fn admission_bytes(&self) -> u64 {
         self.owners.iter().map(|owner| owner.admission.limit_bytes()).sum()
     }
 }

@@ -60,7 +60,6 @@ impl Store {
         let backend = match &config.location {
             TierLocation::Directory(path) => Ok(Backend::Directory(Directory::new(path).into())),
             TierLocation::S3 { bucket, prefix } => S3::new(config, bucket, prefix).map(Backend::S3),
-            _ => Err("this kind of store is not supported".to_owned()),
         };
         let invalid = |why| Error::new(Kind::Invalid, format!("cannot use {}: {why}", config.url));
         let [block_reads, others] =

@@ -182,7 +182,6 @@ impl S3 {
             Condition::Unchanged(version) => {
                 Box::pin(self.replace(&path, &bytes, version.tag())).await
             }
-            _ => Err(BucketError::Failed("the condition is not supported".to_owned())),
         }
     }
 

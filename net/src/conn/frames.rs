@@ -24,10 +24,10 @@ const KEY_BYTES: usize = 2;
 
 /// Why a connection's bytes cannot be cut into frames.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct BadLength;
+pub(crate) struct BadLength;
 
 /// The received, not yet taken bytes of one connection.
-pub struct Frames {
+pub(crate) struct Frames {
     slices: VecDeque<Slice>,
     /// How many of the slices, from the front, lie in memory of their own.
     settled: usize,
@@ -42,8 +42,7 @@ pub struct Frames {
 impl Frames {
     /// No bytes yet; frames longer than `cap_bytes` are refused by their prefix alone, and those
     /// longer than their API's requests may be by its key behind it.
-    #[must_use]
-    pub fn new(cap_bytes: usize) -> Self {
+    pub(crate) fn new(cap_bytes: usize) -> Self {
         Self {
             slices: VecDeque::new(),
             settled: 0,
@@ -55,7 +54,7 @@ impl Frames {
     }
 
     /// Takes received bytes.
-    pub fn push(&mut self, slice: Slice) {
+    pub(crate) fn push(&mut self, slice: Slice) {
         if !slice.is_empty() {
             self.bytes += slice.len();
             self.slices.push_back(slice);
@@ -63,18 +62,17 @@ impl Frames {
     }
 
     /// Drops all bytes: no frame will be taken any more.
-    pub fn clear(&mut self) {
+    pub(crate) fn clear(&mut self) {
         *self = Self::new(self.cap_bytes);
     }
 
     /// Bytes held, of frames that are not complete or not taken.
-    #[must_use]
-    pub fn held_bytes(&self) -> usize {
+    pub(crate) fn held_bytes(&self) -> usize {
         self.bytes
     }
 
     /// The next whole frame without its length prefix; `None` until it is complete.
-    pub fn next(&mut self) -> Result<Option<Chain>, BadLength> {
+    pub(crate) fn next(&mut self) -> Result<Option<Chain>, BadLength> {
         if self.bytes < LENGTH_PREFIX_BYTES {
             return Ok(None);
         }
@@ -105,7 +103,7 @@ impl Frames {
     }
 
     /// As [`Frames::next`], for a SASL message without a request header.
-    pub fn next_raw(&mut self) -> Result<Option<Chain>, BadLength> {
+    pub(crate) fn next_raw(&mut self) -> Result<Option<Chain>, BadLength> {
         if self.bytes < LENGTH_PREFIX_BYTES {
             return Ok(None);
         }
@@ -133,12 +131,12 @@ impl Frames {
     }
 
     /// Takes all bytes, whether they are frames or not.
-    pub fn take_all(&mut self) -> Vec<u8> {
+    pub(crate) fn take_all(&mut self) -> Vec<u8> {
         self.take(self.bytes).to_vec()
     }
 
     /// Changes the limit on the length of a frame.
-    pub fn set_cap(&mut self, cap_bytes: usize) {
+    pub(crate) fn set_cap(&mut self, cap_bytes: usize) {
         self.cap_bytes = cap_bytes;
     }
 
@@ -199,8 +197,7 @@ impl Frames {
     }
 
     /// Whether a frame came in many small pieces, which cost more than their bytes.
-    #[must_use]
-    pub fn is_scattered(&self) -> bool {
+    pub(crate) fn is_scattered(&self) -> bool {
         let loose = self.slices.len() - self.settled;
         let bytes =
             || self.slices.iter().skip(self.settled).map(|slice| slice.len()).sum::<usize>();
@@ -208,8 +205,7 @@ impl Frames {
     }
 
     /// Whether some of what is held lies in the shared receive buffers.
-    #[must_use]
-    pub fn is_loose(&self) -> bool {
+    pub(crate) fn is_loose(&self) -> bool {
         self.slices.len() > self.settled
     }
 
@@ -218,7 +214,7 @@ impl Frames {
     ///
     /// Each byte is copied once, however many calls and however small the pieces it came in, and
     /// the memory is at most twice the bytes, but for the last page.
-    pub fn settle(&mut self) {
+    pub(crate) fn settle(&mut self) {
         let loose: Vec<_> = self.slices.drain(self.settled..).collect();
         for slice in loose {
             let mut left = &slice[..];

@@ -198,7 +198,7 @@ impl Shared {
 }
 
 /// The connections that one shard serves.
-pub struct Connections {
+pub(crate) struct Connections {
     broker: Rc<Broker>,
     /// How the bounds on the sums below shrink under a memory limit.
     memory_scale: MemoryScale,
@@ -274,14 +274,12 @@ impl Connections {
     }
 
     /// How many there are.
-    #[must_use]
-    pub fn count(&self) -> usize {
+    pub(crate) fn count(&self) -> usize {
         self.list.borrow().len()
     }
 
     /// Whether some connection is still owed answers.
-    #[must_use]
-    pub fn is_busy(&self) -> bool {
+    pub(crate) fn is_busy(&self) -> bool {
         !self.list.borrow().is_empty()
     }
 

@@ -20,31 +20,26 @@ use millrace_engine::{
 };
 
 use self::shared::call::Call;
-#[cfg(test)]
-pub(crate) use self::shared::filled;
 pub use self::{
     api::produce,
     row::{Effect, Kind, Row},
-    shared::{
-        context::{Broker, Peer, Settings},
-        decode_budget::DecodedRequests,
-        errors,
-        nodes::{Advertised, Node, Nodes},
-        permission::{Operation, Permission, ResourceType as Resource},
-        produce_timeout::ProduceTimeout,
-        producer_ids::ProducerIds,
-        quota_charge::{QuotaCharge, Throttle},
-    },
+    shared::permission::{Operation, Permission, ResourceType as Resource},
     table::ROWS,
 };
 pub(crate) use self::{
     api::{sasl::step as sasl_step, scram_credentials::store_decoy_secrets},
     controller::{Controller, ControllerState},
     shared::{
+        context::{Broker, Peer, Settings},
+        decode_budget::DecodedRequests,
         disk_queues::DiskQueues,
         internal_topics::is_internal,
         login_turns::LoginTurns,
         moved_peer::MovedPeer,
+        nodes::{Advertised, Nodes},
+        produce_timeout::ProduceTimeout,
+        producer_ids::ProducerIds,
+        quota_charge::QuotaCharge,
         response_budgets::{ReadSpeed, ResponseBudgets},
         schema_topic::{TopicFailure, TopicQueue, TopicRequest},
     },
@@ -65,7 +60,7 @@ pub(crate) fn kind_of(key: ApiKey) -> Kind {
 /// Runs a request other than Produce from its whole frame; `None` closes the connection. Once
 /// `closed` is fired the connection ends: a request that has not begun is not run any more, and
 /// what changes nothing is not waited for.
-pub async fn run(
+pub(crate) async fn run(
     broker: &Rc<Broker>,
     peer: &Peer,
     frame: &Chain,

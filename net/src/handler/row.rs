@@ -39,8 +39,7 @@ impl Kind {
     /// The longest request of this kind, in bytes behind its length. A Produce is bounded only by
     /// what any frame of its connection is. A connection may allow more for JoinGroup and
     /// SyncGroup.
-    #[must_use]
-    pub fn frame_cap_bytes(self) -> usize {
+    pub(crate) fn frame_cap_bytes(self) -> usize {
         match self {
             Self::Produce => usize::MAX,
             Self::Fetch => limits::FETCH_REQUEST_CAP_BYTES,

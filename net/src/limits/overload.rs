@@ -41,7 +41,7 @@ pub(crate) const HUNG_DISK_AFTER: Duration = Duration::from_secs(30);
 
 /// The bytes of produced batches that one shard has at the compute pool, or one batch of any size.
 /// Further batches wait.
-pub const LONG_FRAMES_BYTES_PER_SHARD: usize = 4 << 20;
+pub(crate) const LONG_FRAMES_BYTES_PER_SHARD: usize = 4 << 20;
 
 /// The most batches of one request that are at the compute pool together.
 pub(crate) const VALIDATED_TOGETHER_MAX: usize = 8;

@@ -44,13 +44,11 @@ impl OwnClient {
     /// The connections of a client that gives up each call after `timeout_ms`. This may block.
     pub(super) fn links(&self, client_id: &str, timeout_ms: u64) -> Links {
         let (advertised, ip) = (|port| address_text(&self.advertised_host, port), self.local_ip());
-        let config = ClientConfig {
-            client_id: client_id.to_owned(),
-            request_timeout_ms: timeout_ms,
-            connection_setup_timeout_ms: timeout_ms,
-            default_api_timeout_ms: timeout_ms,
-            ..ClientConfig::new(advertised(self.advertised_port))
-        };
+        let mut config = ClientConfig::new(advertised(self.advertised_port));
+        client_id.clone_into(&mut config.client_id);
+        config.request_timeout_ms = timeout_ms;
+        config.connection_setup_timeout_ms = timeout_ms;
+        config.default_api_timeout_ms = timeout_ms;
         let ports = (self.advertised_port..=u16::MAX).zip(self.bound.port()..=u16::MAX);
         let route = |(outer, inner)| (advertised(outer), SocketAddr::new(ip, inner).to_string());
         Links::secured(config, &self.security)

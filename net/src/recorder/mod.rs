@@ -37,7 +37,7 @@ use crate::{
 };
 
 /// One shard's recorder. The default one only logs refused connections.
-pub struct Recorder {
+pub(crate) struct Recorder {
     counters: Option<Arc<ShardCounters>>,
     /// The traffic since the last report. The map keeps its memory from one to the next.
     traffic: RefCell<HashMap<TopicId, Traffic>>,

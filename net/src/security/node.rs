@@ -155,7 +155,10 @@ impl NodeSecurity {
             (self.listeners[index].name(), self.config.listeners[index].protocol);
         let settings = self.settings(name, protocol);
         let client = match self.listeners[index].sasl().and_then(|sasl| sasl.lag_logins()) {
-            Some(logins) => ClientSecurity::for_lag(protocol, &settings, logins.clone())?,
+            Some(logins) => {
+                let logins = logins.clone();
+                ClientSecurity::for_lag(protocol, &settings, Box::new(move || logins.own()))?
+            }
             None => ClientSecurity::load(protocol, INTER_BROKER_MECHANISM, &settings)?,
         };
         client.tls_context().map_or(Ok(()), |tls| self.reloader.watch(None, tls))?;

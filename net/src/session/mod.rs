@@ -24,7 +24,7 @@ use std::{
 
 use millrace_engine::{io::runtime::MemoryScale, types::ShardId};
 
-pub use self::partitions::{Answers, Partitions};
+pub(crate) use self::partitions::{Answers, Partitions};
 use crate::{
     limits,
     wire::{
@@ -35,15 +35,15 @@ use crate::{
 
 /// Whose a session is, for as long as it lives.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Reader {
+pub(crate) struct Reader {
     /// Whether it names topics by their ids (version 13 on).
-    pub names_ids: bool,
+    pub(crate) names_ids: bool,
     /// Whether it is a replica: consumers give way to it.
-    pub is_follower: bool,
+    pub(crate) is_follower: bool,
 }
 
 /// The sessions of one shard.
-pub struct Sessions {
+pub(crate) struct Sessions {
     slots: usize,
     /// The memory budget of all sessions, in bytes.
     budget_bytes: usize,
@@ -74,7 +74,7 @@ struct Session {
 
 /// The request that a session is serving. The next request supersedes it, so two fetches of one
 /// session never hold memory at the same time.
-pub struct ActiveFetch {
+pub(crate) struct ActiveFetch {
     session: Rc<Session>,
     /// The number of the next request.
     epoch: i32,
@@ -88,7 +88,7 @@ pub(crate) struct SessionMark {
 }
 
 /// What a request gets that goes on with a session.
-pub enum Resumed {
+pub(crate) enum Resumed {
     /// The request is now the active fetch of its session.
     Turn(ActiveFetch),
     /// It left no partition in the session, which ends it. The request stands alone.
@@ -97,8 +97,7 @@ pub enum Resumed {
 
 impl Sessions {
     /// No sessions yet, on one of `shards` shards that have `slots` of them together.
-    #[must_use]
-    pub fn new(shard: ShardId, shards: u16, slots: usize) -> Self {
+    pub(crate) fn new(shard: ShardId, shards: u16, slots: usize) -> Self {
         assert!(shard.0 < shards, "there is such a shard");
         let count = i32::MAX / i32::from(shards);
         let first = i32::from(shard.0) * count;
@@ -115,14 +114,13 @@ impl Sessions {
     }
 
     /// Shrinks the memory budget for a shard under a memory limit.
-    #[must_use]
-    pub fn scaled(self, scale: MemoryScale) -> Self {
+    pub(crate) fn scaled(self, scale: MemoryScale) -> Self {
         Self { budget_bytes: scale.apply(limits::SESSIONS_BYTES_PER_SHARD), ..self }
     }
 
     /// Begins a session for the reader of a full request, who was `told` that of its partitions, in
     /// their order. Returns its id, or 0 where there is no room for it; `now_ms` is monotonic.
-    pub fn begin(
+    pub(crate) fn begin(
         &mut self,
         reader: Reader,
         request: &FetchRequest<'_>,
@@ -157,7 +155,7 @@ impl Sessions {
     /// # Errors
     /// Kafka's code for the whole answer: the session is not here, has got no room for what the
     /// request adds, expects another request, or names topics in the other way.
-    pub fn resume(
+    pub(crate) fn resume(
         &mut self,
         reader: Reader,
         request: &FetchRequest<'_>,
@@ -188,7 +186,7 @@ impl Sessions {
     }
 
     /// Ends a session, if it is here. A fetch that is under way in it is still answered.
-    pub fn end(&mut self, id: i32) {
+    pub(crate) fn end(&mut self, id: i32) {
         self.by_id.remove(&id);
     }
 
@@ -300,21 +298,19 @@ impl ActiveFetch {
     }
 
     /// The session's id.
-    #[must_use]
-    pub fn session_id(&self) -> i32 {
+    pub(crate) fn session_id(&self) -> i32 {
         self.session.id
     }
 
     /// The partitions of the session, or `None` if this fetch is superseded. Drop the result before
     /// any await.
-    #[must_use]
-    pub fn partitions(&self) -> Option<RefMut<'_, Partitions>> {
+    pub(crate) fn partitions(&self) -> Option<RefMut<'_, Partitions>> {
         let is_ours = self.session.epoch.get() == self.epoch;
         is_ours.then(|| self.session.partitions.borrow_mut())
     }
 
     /// Ready once this fetch is superseded.
-    pub fn poll_over(&self, context: &mut Context<'_>) -> Poll<()> {
+    pub(crate) fn poll_over(&self, context: &mut Context<'_>) -> Poll<()> {
         if self.session.epoch.get() != self.epoch {
             return Poll::Ready(());
         }

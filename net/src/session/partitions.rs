@@ -19,11 +19,11 @@ use crate::{
 };
 
 /// What was read of each partition of a request, or of a session.
-pub type Answers<'a> = SmallVec<[PartitionData<'a>; 1]>;
+pub(crate) type Answers<'a> = SmallVec<[PartitionData<'a>; 1]>;
 
 /// The partitions that a session reads, in the order of their turn.
 #[derive(Default)]
-pub struct Partitions {
+pub(crate) struct Partitions {
     /// By their names, or by their ids: a session has one of the two. Each counts its partitions.
     topics: Numbered<Box<[u8]>, Topic<'static>>,
     /// By the number of their topic and their index.
@@ -84,19 +84,18 @@ fn key_of<'a>(topic: &'a Topic<'_>) -> &'a [u8] {
 
 impl Partitions {
     /// How many there are.
-    #[must_use]
-    pub fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         self.known.len()
     }
 
     /// Whether there is none.
-    #[must_use]
-    pub fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.len() == 0
     }
 
     /// Topic and request of each, in the order of their turn.
-    pub fn iter(&self) -> impl Iterator<Item = (&Topic<'static>, &FetchPartition)> {
+    #[cfg(test)]
+    pub(crate) fn iter(&self) -> impl Iterator<Item = (&Topic<'static>, &FetchPartition)> {
         self.in_turn().into_iter().filter_map(|number| self.get(number)).map(|it| (it.0, it.1))
     }
 
@@ -244,8 +243,7 @@ impl Partitions {
     }
 
     /// The topics of what `choose_news` left, in its order.
-    #[must_use]
-    pub fn topics_of_news(&self) -> SmallVec<[Topic<'_>; 1]> {
+    pub(crate) fn topics_of_news(&self) -> SmallVec<[Topic<'_>; 1]> {
         let mut topics = SmallVec::<[Topic<'_>; 1]>::new();
         let mut last = None;
         for number in &self.news {

@@ -114,7 +114,7 @@ fn a_topic_named_often_is_described_once() {
 }
 
 /// A topic to be made.
-pub fn creatable(name: &str, partitions: i32) -> CreatableTopic {
+pub(crate) fn creatable(name: &str, partitions: i32) -> CreatableTopic {
     let mut topic = CreatableTopic::default();
     topic.name = name.to_owned().into();
     topic.num_partitions = partitions;

@@ -46,7 +46,7 @@ fn alter(connection: &Connection, resources: Vec<AlterConfigsResource>) -> Vec<(
 }
 
 /// Sets these settings of a topic and leaves the others.
-pub fn change(connection: &Connection, topic: &str, configs: &[(&str, &str)]) {
+pub(crate) fn change(connection: &Connection, topic: &str, configs: &[(&str, &str)]) {
     assert_eq!(alter(connection, vec![set(topic, configs)]), [(topic.to_owned(), 0)]);
 }
 

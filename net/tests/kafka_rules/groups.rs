@@ -36,7 +36,7 @@ use crate::{
 const KNOWN_ID: i16 = 4;
 
 /// A broker whose groups begin at once, and a connection to the coordinator of them all.
-pub fn coordinated() -> (Rig, Connection) {
+pub(crate) fn coordinated() -> (Rig, Connection) {
     let rig = Rig::start_with(&["group.initial.rebalance.delay.ms=0"]);
     let link = rig.connect();
     assert_eq!(find(&link, 6, 0, &["any"])[0].0, 0);
@@ -45,7 +45,7 @@ pub fn coordinated() -> (Rig, Connection) {
 
 /// What the answer to a JoinGroup says.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Joined {
+pub(crate) struct Joined {
     pub error: i16,
     pub generation: i32,
     pub member_id: String,
@@ -58,7 +58,7 @@ pub struct Joined {
 /// A consumer's subscription to "orders", as its protocol has it.
 const SUBSCRIPTION: &[u8] = b"\x00\x00\x00\x00\x00\x01\x00\x06orders\xff\xff\xff\xff";
 
-pub fn joining(group: &str, member_id: &str) -> JoinGroupRequest {
+pub(crate) fn joining(group: &str, member_id: &str) -> JoinGroupRequest {
     let mut protocol = JoinGroupRequestProtocol::default();
     protocol.name = "range".into();
     protocol.metadata = Bytes::from_static(SUBSCRIPTION);
@@ -72,7 +72,7 @@ pub fn joining(group: &str, member_id: &str) -> JoinGroupRequest {
     request
 }
 
-pub fn join(link: &Connection, version: i16, request: &JoinGroupRequest) -> Joined {
+pub(crate) fn join(link: &Connection, version: i16, request: &JoinGroupRequest) -> Joined {
     link.call(version, request, |response| Joined {
         error: response.error_code,
         generation: response.generation_id,
@@ -85,7 +85,7 @@ pub fn join(link: &Connection, version: i16, request: &JoinGroupRequest) -> Join
 }
 
 /// Has the only member of a group join and take its part; its id and generation.
-pub fn only_member(link: &Connection, group: &str) -> (String, i32) {
+pub(crate) fn only_member(link: &Connection, group: &str) -> (String, i32) {
     let joined = join(link, KNOWN_ID - 1, &joining(group, ""));
     assert_eq!(joined.error, 0);
     let (error, assignment) = sync(link, 3, &syncing(group, &joined.member_id, joined.generation));

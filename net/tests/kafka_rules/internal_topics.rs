@@ -24,7 +24,7 @@ const MANY_KEYS: i16 = 4;
 /// Error code, node, host and port for each key.
 type Found = (i16, i32, String, i32);
 
-pub fn find(link: &Connection, version: i16, key_type: i8, keys: &[&str]) -> Vec<Found> {
+pub(crate) fn find(link: &Connection, version: i16, key_type: i8, keys: &[&str]) -> Vec<Found> {
     let mut request = FindCoordinatorRequest::default();
     request.key_type = key_type;
     if version < MANY_KEYS {

@@ -27,7 +27,7 @@ const LONG_MS: i32 = 3_600_000;
 
 /// Deletes the records of partition 0 of "orders" before an offset, -1 for all; the error and the
 /// new start.
-pub fn trim(connection: &Connection, offset: i64) -> (i16, i64) {
+pub(crate) fn trim(connection: &Connection, offset: i64) -> (i16, i64) {
     let mut partition = DeleteRecordsPartition::default();
     partition.partition_index = 0;
     partition.offset = offset;

@@ -16,7 +16,7 @@ use crate::{
 };
 
 /// The first offset of partition 0 of a topic that is still there.
-pub fn earliest(connection: &Connection, topic: &str) -> i64 {
+pub(crate) fn earliest(connection: &Connection, topic: &str) -> i64 {
     let (error, offset, _) = list_of(connection, topic, 7, -2, 0);
     assert_eq!(error, 0);
     offset
@@ -28,7 +28,7 @@ fn list(connection: &Connection, version: i16, timestamp: i64, level: i8) -> (i1
 }
 
 /// Error, offset and timestamp of partition 0 of a topic for this timestamp.
-pub fn list_of(
+pub(crate) fn list_of(
     connection: &Connection,
     name: &str,
     version: i16,

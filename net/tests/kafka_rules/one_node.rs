@@ -33,7 +33,7 @@ fn node(link: &Connection) -> i32 {
 }
 
 /// What comes of giving partitions of a topic other replicas: the error of all, and of each.
-pub fn reassign(
+pub(crate) fn reassign(
     link: &Connection,
     topic: &str,
     wanted: &[(i32, Option<Vec<i32>>)],
@@ -236,7 +236,7 @@ fn no_other_partition_has_a_quorum() {
 
 /// What comes of giving features of the cluster other levels, each with the number of its kind of
 /// upgrade: the error, its text, and the features that are named one by one.
-pub fn update_features(
+pub(crate) fn update_features(
     link: &Connection,
     version: i16,
     wanted: &[(&str, i16, i8)],

@@ -89,7 +89,7 @@ impl<'a> Produce<'a> {
 }
 
 /// A batch of a record per key, of these options.
-pub fn batch_with(keys: &[Option<&[u8]>], options: &BatchOptions) -> Vec<u8> {
+pub(crate) fn batch_with(keys: &[Option<&[u8]>], options: &BatchOptions) -> Vec<u8> {
     let mut builder = BatchBuilder::new();
     for key in keys {
         let record =
@@ -102,7 +102,7 @@ pub fn batch_with(keys: &[Option<&[u8]>], options: &BatchOptions) -> Vec<u8> {
 }
 
 /// A batch of one record of an idempotent producer.
-pub fn numbered(id: i64, epoch: i16, sequence: i32) -> Vec<u8> {
+pub(crate) fn numbered(id: i64, epoch: i16, sequence: i32) -> Vec<u8> {
     let options = BatchOptions {
         producer_id: ProducerId(id),
         producer_epoch: epoch,
@@ -113,7 +113,10 @@ pub fn numbered(id: i64, epoch: i16, sequence: i32) -> Vec<u8> {
 }
 
 /// Asks for a producer id; returns error and id.
-pub fn init_producer_id(connection: &Connection, transactional_id: Option<&str>) -> (i16, i64) {
+pub(crate) fn init_producer_id(
+    connection: &Connection,
+    transactional_id: Option<&str>,
+) -> (i16, i64) {
     let mut request = InitProducerIdRequest::default();
     request.transactional_id = transactional_id.map(|id| id.to_owned().into());
     request.transaction_timeout_ms = 60_000;

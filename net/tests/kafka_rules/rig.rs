@@ -27,10 +27,10 @@ use tempfile::TempDir;
 use crate::socket::Socket;
 
 /// The newest version of Produce and Fetch that names topics by name.
-pub const BY_NAME: i16 = 12;
+pub(crate) const BY_NAME: i16 = 12;
 
 /// A running broker.
-pub struct Rig {
+pub(crate) struct Rig {
     running: Option<Running>,
     settings: Vec<String>,
     dir: TempDir,
@@ -38,12 +38,12 @@ pub struct Rig {
 
 impl Rig {
     /// A fresh broker with the topic "orders" of four partitions.
-    pub fn start() -> Self {
+    pub(crate) fn start() -> Self {
         Self::start_with(&[])
     }
 
     /// As [`Rig::start`], with further settings.
-    pub fn start_with(settings: &[&str]) -> Self {
+    pub(crate) fn start_with(settings: &[&str]) -> Self {
         let dir = tempfile::tempdir().expect("a directory");
         let data = format!("log.dirs={}", dir.path().display());
         let given = settings.iter().map(|&setting| setting.to_owned());
@@ -56,14 +56,14 @@ impl Rig {
     }
 
     /// Stops the broker, lets `change` at its data directory, and starts it again.
-    pub fn restart(&mut self, change: impl FnOnce(&Path)) {
+    pub(crate) fn restart(&mut self, change: impl FnOnce(&Path)) {
         self.stop();
         change(self.dir.path());
         self.run();
     }
 
     /// Where its data lies.
-    pub fn data(&self) -> &Path {
+    pub(crate) fn data(&self) -> &Path {
         self.dir.path()
     }
 
@@ -77,7 +77,7 @@ impl Rig {
     }
 
     /// Stops the broker, if it runs; returns how many messages its shards have sent each other.
-    pub fn stop(&mut self) -> u64 {
+    pub(crate) fn stop(&mut self) -> u64 {
         self.running.take().map_or(0, |running| {
             running.stopper()();
             running.wait().expect("a clean stop")
@@ -85,7 +85,7 @@ impl Rig {
     }
 
     /// Makes a topic of four partitions.
-    pub fn create(&self, name: &str, configs: &[(&str, &str)]) {
+    pub(crate) fn create(&self, name: &str, configs: &[(&str, &str)]) {
         let owned = |(name, value): &(&str, &str)| ((*name).to_owned(), (*value).to_owned());
         let configs = configs.iter().map(owned).collect();
         let topic = NewTopic { partitions: 4, configs, ..NewTopic::new(name) };
@@ -93,7 +93,7 @@ impl Rig {
     }
 
     /// Deletes a topic.
-    pub fn delete(&self, name: &str) {
+    pub(crate) fn delete(&self, name: &str) {
         let mut deleted = self.admin().delete_topics(&[name]).expect("it answers");
         deleted.pop().expect("of the one topic").expect("deleted");
     }
@@ -103,28 +103,28 @@ impl Rig {
     }
 
     /// A new connection.
-    pub fn connect(&self) -> Connection {
+    pub(crate) fn connect(&self) -> Connection {
         self.connect_as("rules")
     }
 
     /// A new connection of the client with that id.
-    pub fn connect_as(&self, client_id: &'static str) -> Connection {
+    pub(crate) fn connect_as(&self, client_id: &'static str) -> Connection {
         Connection { socket: Socket::open(self.address()), client_id, last_id: Cell::new(0) }
     }
 
     /// A new connection to one of the nodes that the broker is to its clients.
-    pub fn connect_to(&self, node: usize) -> Connection {
+    pub(crate) fn connect_to(&self, node: usize) -> Connection {
         let socket = Socket::open(self.addresses()[node]);
         Connection { socket, client_id: "rules", last_id: Cell::new(0) }
     }
 
     /// Where it listens.
-    pub fn address(&self) -> SocketAddr {
+    pub(crate) fn address(&self) -> SocketAddr {
         self.addresses()[0]
     }
 
     /// Where each of its nodes listens.
-    pub fn addresses(&self) -> &[SocketAddr] {
+    pub(crate) fn addresses(&self) -> &[SocketAddr] {
         self.running.as_ref().expect("it runs").addresses()
     }
 }
@@ -136,7 +136,7 @@ impl Drop for Rig {
 }
 
 /// A connection that sends typed requests.
-pub struct Connection {
+pub(crate) struct Connection {
     socket: Socket,
     client_id: &'static str,
     last_id: Cell<i32>,
@@ -144,12 +144,12 @@ pub struct Connection {
 
 impl Connection {
     /// Sends a request and does not wait.
-    pub fn send<R: Request>(&self, version: i16, request: &R) {
+    pub(crate) fn send<R: Request>(&self, version: i16, request: &R) {
         assert!(self.try_send(version, request), "the broker reads");
     }
 
     /// Sends a request; `false` when the broker has ended the connection.
-    pub fn try_send<R: Request>(&self, version: i16, request: &R) -> bool {
+    pub(crate) fn try_send<R: Request>(&self, version: i16, request: &R) -> bool {
         let correlation_id = self.last_id.get() + 1;
         self.last_id.set(correlation_id);
         let client_id = Some(Cow::Borrowed(self.client_id));
@@ -159,7 +159,7 @@ impl Connection {
     }
 
     /// Whether the broker ends the connection within `time`, unless it answers first.
-    pub fn is_ended(&self, time: Duration) -> bool {
+    pub(crate) fn is_ended(&self, time: Duration) -> bool {
         match self.look(time) {
             Ok(count) => count == 0,
             Err(error) => error.kind() != ErrorKind::WouldBlock,
@@ -167,7 +167,7 @@ impl Connection {
     }
 
     /// Whether the broker neither answers nor ends the connection within `time`.
-    pub fn is_silent(&self, time: Duration) -> bool {
+    pub(crate) fn is_silent(&self, time: Duration) -> bool {
         self.look(time).is_err_and(|error| error.kind() == ErrorKind::WouldBlock)
     }
 
@@ -188,7 +188,7 @@ impl Connection {
     }
 
     /// Waits for the answer to the request sent last and takes it apart.
-    pub fn receive<R: Request, T>(
+    pub(crate) fn receive<R: Request, T>(
         &self,
         version: i16,
         take: impl FnOnce(R::Response<'_>) -> T,
@@ -197,7 +197,7 @@ impl Connection {
     }
 
     /// As [`Connection::receive`], of the request that went out so many before the last.
-    pub fn receive_earlier<R: Request, T>(
+    pub(crate) fn receive_earlier<R: Request, T>(
         &self,
         before: i32,
         version: i16,
@@ -210,7 +210,7 @@ impl Connection {
     }
 
     /// Sends a request and takes its answer apart.
-    pub fn call<R: Request, T>(
+    pub(crate) fn call<R: Request, T>(
         &self,
         version: i16,
         request: &R,
@@ -221,13 +221,18 @@ impl Connection {
     }
 
     /// Appends a batch of one record of "orders" and returns what is answered.
-    pub fn produce(&self, partition: i32, bytes: usize, timeout_ms: i32) -> (ErrorCode, i64) {
+    pub(crate) fn produce(
+        &self,
+        partition: i32,
+        bytes: usize,
+        timeout_ms: i32,
+    ) -> (ErrorCode, i64) {
         let topic = Topic { name: "orders".into(), topic_id: TopicId::NONE, partitions: 1 };
         self.produce_to(BY_NAME, topic, partition, bytes, timeout_ms)
     }
 
     /// As [`Connection::produce`], to the topic as it is named.
-    pub fn produce_to(
+    pub(crate) fn produce_to(
         &self,
         version: i16,
         topic: Topic<'_>,
@@ -239,7 +244,7 @@ impl Connection {
     }
 
     /// Appends this batch to a partition of the topic of that name.
-    pub fn append(&self, topic: &str, partition: i32, batch: &[u8]) -> (ErrorCode, i64) {
+    pub(crate) fn append(&self, topic: &str, partition: i32, batch: &[u8]) -> (ErrorCode, i64) {
         let topic = Topic { name: topic.into(), topic_id: TopicId::NONE, partitions: 1 };
         self.append_to(BY_NAME, topic, partition, batch, 30_000)
     }
@@ -265,12 +270,12 @@ impl Connection {
 }
 
 /// A batch of one record with a value of so many bytes.
-pub fn batch(bytes: usize) -> Vec<u8> {
+pub(crate) fn batch(bytes: usize) -> Vec<u8> {
     batch_of(&vec![7; bytes])
 }
 
 /// A batch of one record with that value.
-pub fn batch_of(value: &[u8]) -> Vec<u8> {
+pub(crate) fn batch_of(value: &[u8]) -> Vec<u8> {
     let mut builder = BatchBuilder::new();
     let record = NewRecord { timestamp_ms: 1, value: Some(value), ..NewRecord::default() };
     builder.push(&record).expect("a small record");

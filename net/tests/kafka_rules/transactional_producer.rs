@@ -31,11 +31,11 @@ use crate::{produce::batch_with, rig::Connection, speed::TIMEOUT};
 const NAME: &str = "writer";
 
 /// The group whose offsets they commit.
-pub const GROUP: &str = "readers";
+pub(crate) const GROUP: &str = "readers";
 
 /// A version of the transaction protocol.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Protocol {
+pub(crate) enum Protocol {
     /// The client adds partitions itself, and keeps its epoch.
     First,
     /// The broker adds partitions, and every transaction has a new epoch.
@@ -44,14 +44,14 @@ pub enum Protocol {
 
 /// What a client knows of itself. An old copy sends late requests.
 #[derive(Clone, Copy, Debug)]
-pub struct Producer {
+pub(crate) struct Producer {
     pub id: i64,
     pub epoch: i16,
     protocol: Protocol,
 }
 
 /// Repeats `attempt` until it has a result.
-pub fn eventually<T>(what: &str, mut attempt: impl FnMut() -> Option<T>) -> T {
+pub(crate) fn eventually<T>(what: &str, mut attempt: impl FnMut() -> Option<T>) -> T {
     let started = Instant::now();
     loop {
         if let Some(result) = attempt() {
@@ -63,7 +63,7 @@ pub fn eventually<T>(what: &str, mut attempt: impl FnMut() -> Option<T>) -> T {
 }
 
 /// The state of the transactional ID, once no marker is being written.
-pub fn settled_state(link: &Connection) -> String {
+pub(crate) fn settled_state(link: &Connection) -> String {
     let mut request = DescribeTransactionsRequest::default();
     request.transactional_ids = vec![NAME.into()];
     eventually("the markers", || {
@@ -77,12 +77,16 @@ pub fn settled_state(link: &Connection) -> String {
 
 impl Producer {
     /// A new instance of the producer, whose transactions do not time out during a test.
-    pub fn start(link: &Connection, protocol: Protocol) -> Self {
+    pub(crate) fn start(link: &Connection, protocol: Protocol) -> Self {
         Self::start_with_timeout(link, protocol, 900_000)
     }
 
     /// A new instance with this transaction timeout.
-    pub fn start_with_timeout(link: &Connection, protocol: Protocol, timeout_ms: i32) -> Self {
+    pub(crate) fn start_with_timeout(
+        link: &Connection,
+        protocol: Protocol,
+        timeout_ms: i32,
+    ) -> Self {
         let mut request = InitProducerIdRequest::default();
         request.transactional_id = Some(NAME.into());
         request.transaction_timeout_ms = timeout_ms;
@@ -105,7 +109,7 @@ impl Producer {
     }
 
     /// AddPartitionsToTxn for a partition of "orders".
-    pub fn add(&self, link: &Connection, partition: i32) -> ErrorCode {
+    pub(crate) fn add(&self, link: &Connection, partition: i32) -> ErrorCode {
         let mut topic = AddPartitionsToTxnTopic::default();
         (topic.name, topic.partitions) = ("orders".into(), vec![partition]);
         let mut request = AddPartitionsToTxnRequest::default();
@@ -120,7 +124,7 @@ impl Producer {
     }
 
     /// Produce of one transactional record to a partition of "orders".
-    pub fn produce(&self, link: &Connection, partition: i32, sequence: i32) -> ErrorCode {
+    pub(crate) fn produce(&self, link: &Connection, partition: i32, sequence: i32) -> ErrorCode {
         let options = BatchOptions {
             producer_id: ProducerId(self.id),
             producer_epoch: self.epoch,
@@ -144,7 +148,7 @@ impl Producer {
     }
 
     /// Writes a record as a client does, which must succeed.
-    pub fn write(&self, link: &Connection, partition: i32, sequence: i32) {
+    pub(crate) fn write(&self, link: &Connection, partition: i32, sequence: i32) {
         if self.protocol == Protocol::First {
             assert_eq!(self.add(link, partition), ErrorCode::None);
         }
@@ -152,7 +156,7 @@ impl Producer {
     }
 
     /// TxnOffsetCommit for partition 0 of "orders".
-    pub fn commit_offset(&self, link: &Connection, offset: i64) -> ErrorCode {
+    pub(crate) fn commit_offset(&self, link: &Connection, offset: i64) -> ErrorCode {
         let mut partition = TxnOffsetCommitRequestPartition::default();
         partition.committed_offset = offset;
         let mut topic = TxnOffsetCommitRequestTopic::default();
@@ -167,7 +171,7 @@ impl Producer {
     }
 
     /// Commits an offset as a client does, which must succeed.
-    pub fn send_offset(&self, link: &Connection, offset: i64) {
+    pub(crate) fn send_offset(&self, link: &Connection, offset: i64) {
         if self.protocol == Protocol::First {
             let mut request = AddOffsetsToTxnRequest::default();
             (request.transactional_id, request.group_id) = (NAME.into(), GROUP.into());
@@ -178,7 +182,7 @@ impl Producer {
     }
 
     /// EndTxn. Returns the producer of the next transaction without waiting for the markers.
-    pub fn end(&self, link: &Connection, commit: bool) -> Result<Self, ErrorCode> {
+    pub(crate) fn end(&self, link: &Connection, commit: bool) -> Result<Self, ErrorCode> {
         let mut request = EndTxnRequest::default();
         (request.transactional_id, request.committed) = (NAME.into(), commit);
         (request.producer_id, request.producer_epoch) = (self.id, self.epoch);
@@ -194,7 +198,7 @@ impl Producer {
     }
 
     /// Ends the transaction, which must succeed, and waits for the markers.
-    pub fn finish(&self, link: &Connection, commit: bool) -> Self {
+    pub(crate) fn finish(&self, link: &Connection, commit: bool) -> Self {
         let next = self.end(link, commit).expect("the transaction ends");
         assert_eq!(settled_state(link), if commit { "CompleteCommit" } else { "CompleteAbort" });
         next

@@ -12,14 +12,14 @@ use crate::speed;
 const RESPONSE_BOUND: Duration = Duration::from_secs(30);
 
 /// An open connection.
-pub struct Socket {
+pub(crate) struct Socket {
     /// The stream, for who wants to look at its state.
     pub stream: TcpStream,
 }
 
 impl Socket {
     /// Connects.
-    pub fn open(address: SocketAddr) -> Self {
+    pub(crate) fn open(address: SocketAddr) -> Self {
         let stream = TcpStream::connect(address).expect("the broker listens");
         stream.set_nodelay(true).expect("a TCP socket");
         stream.set_read_timeout(Some(speed::limit(RESPONSE_BOUND))).expect("a TCP socket");
@@ -29,7 +29,7 @@ impl Socket {
 
     /// Sends bytes: a frame, some of them, or a part of one. An error when the broker has ended the
     /// connection.
-    pub fn send(&self, bytes: &[u8]) -> io::Result<()> {
+    pub(crate) fn send(&self, bytes: &[u8]) -> io::Result<()> {
         let sent = (&self.stream).write_all(bytes);
         let is_late = sent.as_ref().is_err_and(|error| error.kind() == io::ErrorKind::WouldBlock);
         assert!(!is_late, "the broker neither reads nor ends the connection");
@@ -37,7 +37,7 @@ impl Socket {
     }
 
     /// The next answer, without its length.
-    pub fn receive(&self) -> Vec<u8> {
+    pub(crate) fn receive(&self) -> Vec<u8> {
         let mut length = [0; 4];
         (&self.stream).read_exact(&mut length).expect("the broker answers");
         let mut answer = vec![0; u32::from_be_bytes(length) as usize];

@@ -18,7 +18,7 @@ use millrace_engine::io::buf::copied_bytes;
 use crate::counting;
 
 /// Shards that are counted; a broker under test has no more.
-pub const SHARDS_COUNTED: usize = 3;
+pub(crate) const SHARDS_COUNTED: usize = 3;
 
 static SHARDS: [Counters; SHARDS_COUNTED] = [const { Counters::new() }; SHARDS_COUNTED];
 
@@ -52,7 +52,7 @@ impl Counters {
 
 /// What a shard took, since its thread's start or between two looks.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Taken {
+pub(crate) struct Taken {
     /// Allocations and reallocations.
     pub allocations: u64,
     /// Bytes asked of the allocator, given back or not.
@@ -84,12 +84,12 @@ impl Sum for Taken {
 }
 
 /// Counts from now on.
-pub fn start() {
+pub(crate) fn start() {
     counting::observe(note);
 }
 
 /// What `shard` took so far. Its copied bytes are those up to its last allocation.
-pub fn taken(shard: usize) -> Taken {
+pub(crate) fn taken(shard: usize) -> Taken {
     let counters = &SHARDS[shard];
     Taken {
         allocations: counters.allocations.load(Ordering::Relaxed),

@@ -16,24 +16,24 @@ use millrace_net::wire::{
 };
 
 /// The topic of all requests.
-pub const TOPIC: &str = "steady";
+pub(crate) const TOPIC: &str = "steady";
 
 /// The newest version that names topics by name.
 const VERSION: i16 = 12;
 
 /// Bytes of one batch.
-pub const BATCH_BYTES: usize = 16 << 10;
+pub(crate) const BATCH_BYTES: usize = 16 << 10;
 
 /// Bytes of a record besides its value, roughly.
 const RECORD_OVERHEAD_BYTES: usize = 10;
 
 /// A batch of about [`BATCH_BYTES`] that holds `records` records.
-pub fn batch(records: usize) -> Vec<u8> {
+pub(crate) fn batch(records: usize) -> Vec<u8> {
     batch_of(records, BATCH_BYTES)
 }
 
 /// The same with about so many bytes.
-pub fn batch_of(records: usize, bytes: usize) -> Vec<u8> {
+pub(crate) fn batch_of(records: usize, bytes: usize) -> Vec<u8> {
     let value = vec![7; bytes / records - RECORD_OVERHEAD_BYTES];
     let mut builder = BatchBuilder::new();
     for _ in 0..records {
@@ -56,12 +56,12 @@ fn request<R: Request>(version: i16, body: &R) -> Vec<u8> {
 }
 
 /// A Produce request with acks=all.
-pub fn produce(partition: i32, batch: &[u8]) -> Vec<u8> {
+pub(crate) fn produce(partition: i32, batch: &[u8]) -> Vec<u8> {
     produce_to_each(&[partition], batch)
 }
 
 /// The same with a copy of the batch for each of these partitions.
-pub fn produce_to_each(partitions: &[i32], batch: &[u8]) -> Vec<u8> {
+pub(crate) fn produce_to_each(partitions: &[i32], batch: &[u8]) -> Vec<u8> {
     let records = Chain::from(Slice::copy_of(batch));
     let data = |index: &i32| PartitionProduceData { index: *index, records: records.clone() };
     let partitions: Vec<_> = partitions.iter().map(data).collect();
@@ -72,12 +72,17 @@ pub fn produce_to_each(partitions: &[i32], batch: &[u8]) -> Vec<u8> {
 }
 
 /// A Fetch request that waits for a byte.
-pub fn fetch(partition: i32, offset: i64, max_bytes: i32) -> Vec<u8> {
+pub(crate) fn fetch(partition: i32, offset: i64, max_bytes: i32) -> Vec<u8> {
     fetch_in(FetchSession::NONE, partition, offset, max_bytes)
 }
 
 /// The same as a request of a session.
-pub fn fetch_in(session: FetchSession, partition: i32, offset: i64, max_bytes: i32) -> Vec<u8> {
+pub(crate) fn fetch_in(
+    session: FetchSession,
+    partition: i32,
+    offset: i64,
+    max_bytes: i32,
+) -> Vec<u8> {
     let partitions = [FetchPartition::new(partition, offset, max_bytes)];
     let topics = Grouped::Values { topics: &topics(), partitions: &partitions };
     let (max_wait_ms, min_bytes) = (10_000, 1);
@@ -86,7 +91,7 @@ pub fn fetch_in(session: FetchSession, partition: i32, offset: i64, max_bytes: i
 }
 
 /// The session that an answered Fetch began.
-pub fn session(answer: &[u8]) -> i32 {
+pub(crate) fn session(answer: &[u8]) -> i32 {
     let answer = Chain::from(Slice::copy_of(answer));
     let response = FetchResponse::read(body(ApiKey::Fetch, &answer), VERSION).expect("valid");
     assert!(response.session_id > 0, "there is room for it: {response:?}");
@@ -94,7 +99,7 @@ pub fn session(answer: &[u8]) -> i32 {
 }
 
 /// The smallest request there is.
-pub fn api_versions() -> Vec<u8> {
+pub(crate) fn api_versions() -> Vec<u8> {
     request(0, &ApiVersionsRequest::default())
 }
 
@@ -106,7 +111,7 @@ fn body<'a>(key: ApiKey, answer: &'a Chain) -> Cursor<'a> {
 }
 
 /// Offset that an answered Produce got.
-pub fn produced(answer: &[u8]) -> i64 {
+pub(crate) fn produced(answer: &[u8]) -> i64 {
     let answer = Chain::from(Slice::copy_of(answer));
     let response = ProduceResponse::read(body(ApiKey::Produce, &answer), VERSION).expect("valid");
     let Some(Item::Partition(partition)) = response.topics.iter().nth(1) else {
@@ -117,7 +122,7 @@ pub fn produced(answer: &[u8]) -> i64 {
 }
 
 /// What a Fetch brought.
-pub struct Fetched {
+pub(crate) struct Fetched {
     /// Bytes of whole batches.
     pub bytes: usize,
     /// Offset behind the last record.
@@ -125,7 +130,7 @@ pub struct Fetched {
 }
 
 /// Takes an answered Fetch apart and sees that its batches follow one another from `offset` on.
-pub fn fetched(answer: &[u8], offset: i64) -> Fetched {
+pub(crate) fn fetched(answer: &[u8], offset: i64) -> Fetched {
     let answer = Chain::from(Slice::copy_of(answer));
     let response = FetchResponse::read(body(ApiKey::Fetch, &answer), VERSION).expect("valid");
     let Some(Item::Partition(partition)) = response.topics.iter().nth(1) else {

@@ -4,7 +4,7 @@ use crate::counters::Taken;
 
 /// What the shards may take for one request, on the average.
 #[derive(Clone, Copy, Debug)]
-pub struct Limits {
+pub(crate) struct Limits {
     /// Allocations and reallocations.
     pub allocations: u64,
     /// Bytes asked of the allocator: less than the payload, so that no copy hides there.
@@ -16,7 +16,7 @@ pub struct Limits {
 /// Holds what all shards together took for `requests` against `limits`, and each shard's copied
 /// bytes against what `payload_bytes` says it must copy of every request, by shard: all of that,
 /// once, and no more than headers beside it.
-pub fn check(
+pub(crate) fn check(
     taken: &[Taken],
     requests: u64,
     payload_bytes: &[u64],
@@ -40,7 +40,7 @@ pub fn check(
 
 /// Allocations that each record beyond the first batch's costs, from two runs of as many
 /// requests, with `few` and `many` records in each batch.
-pub fn allocations_per_record(few: (u64, Taken), many: (u64, Taken), requests: u64) -> f64 {
+pub(crate) fn allocations_per_record(few: (u64, Taken), many: (u64, Taken), requests: u64) -> f64 {
     let count = |taken: Taken| i64::try_from(taken.allocations).expect("small");
     let more = i64::try_from((many.0 - few.0) * requests).expect("small");
     let difference = count(many.1) - count(few.1);

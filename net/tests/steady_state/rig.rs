@@ -31,7 +31,7 @@ const PROBES: usize = 8;
 
 /// Shards of a broker, and which of them owns the partition that shard 0 is asked for.
 #[derive(Clone, Copy, Debug)]
-pub struct Layout {
+pub(crate) struct Layout {
     /// How many shards there are.
     pub shards: usize,
     /// The owner of the partition.
@@ -39,14 +39,14 @@ pub struct Layout {
 }
 
 /// One shard, two with the partition on the one that is asked, two with it on the other.
-pub const LAYOUTS: [Layout; 3] = [
+pub(crate) const LAYOUTS: [Layout; 3] = [
     Layout { shards: 1, owner: 0 },
     Layout { shards: 2, owner: 0 },
     Layout { shards: 2, owner: 1 },
 ];
 
 /// A running broker with its topic.
-pub struct Rig {
+pub(crate) struct Rig {
     running: Running,
     shards: usize,
     /// One to each shard, by which its counts are brought up to date.
@@ -56,12 +56,12 @@ pub struct Rig {
 impl Rig {
     /// Starts a broker of `shards` shards over `dir`, which may hold an earlier one's data. Its
     /// appends go straight to their segments.
-    pub fn start(dir: &Path, shards: usize) -> Self {
+    pub(crate) fn start(dir: &Path, shards: usize) -> Self {
         Self::start_with_journal(dir, shards, 0)
     }
 
     /// The same with a journal of so many bytes.
-    pub fn start_with_journal(dir: &Path, shards: usize, journal_bytes: u64) -> Self {
+    pub(crate) fn start_with_journal(dir: &Path, shards: usize, journal_bytes: u64) -> Self {
         counters::start();
         let set = [
             format!("log.dirs={}", dir.display()),
@@ -83,14 +83,14 @@ impl Rig {
     }
 
     /// Stops the broker; all is flushed.
-    pub fn stop(self) {
+    pub(crate) fn stop(self) {
         drop(self.probes);
         self.running.stopper()();
         self.running.wait().expect("a clean stop");
     }
 
     /// A connection that `shard` serves.
-    pub fn connect(&self, shard: usize) -> Connection {
+    pub(crate) fn connect(&self, shard: usize) -> Connection {
         let address = self.running.addresses()[0];
         (0..2 * self.shards)
             .map(|_| Connection::open(address))
@@ -99,7 +99,7 @@ impl Rig {
     }
 
     /// What each shard takes while `work` is done.
-    pub fn measure(&self, work: impl FnOnce()) -> Vec<Taken> {
+    pub(crate) fn measure(&self, work: impl FnOnce()) -> Vec<Taken> {
         let before = self.look();
         work();
         self.look().iter().zip(before).map(|(after, before)| *after - before).collect()
@@ -113,7 +113,7 @@ impl Rig {
     }
 
     /// A partition that `owner` owns, found by who copies what is produced to it.
-    pub fn partition_of(&self, owner: usize) -> i32 {
+    pub(crate) fn partition_of(&self, owner: usize) -> i32 {
         let batch = frames::batch(16);
         let owned = |partition: &i32| {
             let frame = frames::produce(*partition, &batch);
@@ -133,7 +133,7 @@ fn create_topic(address: SocketAddr) {
 }
 
 /// A connection that sends frames as they are.
-pub struct Connection {
+pub(crate) struct Connection {
     socket: Socket,
 }
 
@@ -143,17 +143,17 @@ impl Connection {
     }
 
     /// Sends bytes: a frame, some of them, or a part of one.
-    pub fn send(&self, bytes: &[u8]) {
+    pub(crate) fn send(&self, bytes: &[u8]) {
         self.socket.send(bytes).expect("the broker reads");
     }
 
     /// The next answer, without its length.
-    pub fn receive(&self) -> Vec<u8> {
+    pub(crate) fn receive(&self) -> Vec<u8> {
         self.socket.receive()
     }
 
     /// Sends a frame and waits for its answer.
-    pub fn call(&self, frame: &[u8]) -> Vec<u8> {
+    pub(crate) fn call(&self, frame: &[u8]) -> Vec<u8> {
         self.send(frame);
         self.receive()
     }

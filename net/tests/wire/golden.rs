@@ -3,7 +3,7 @@
 use millrace_net::wire::ApiKey;
 
 /// One frame, without its length.
-pub struct Frame {
+pub(crate) struct Frame {
     /// The version.
     pub version: i16,
     /// Header and body.
@@ -12,7 +12,10 @@ pub struct Frame {
 
 macro_rules! fixtures {
     ($($key:ident: $file:literal,)*) => {
-        &[$((ApiKey::$key, include_str!(concat!("../../src/wire/fixtures/", $file, ".txt"))),)*]
+        &[$((
+            ApiKey::$key,
+            include_str!(concat!("../../client/src/wire/fixtures/", $file, ".txt")),
+        ),)*]
     };
 }
 
@@ -81,7 +84,7 @@ const FIXTURES: &[(ApiKey, &str)] = fixtures! {
 };
 
 /// All frames of one API and direction.
-pub fn frames(key: ApiKey, is_request: bool) -> Vec<Frame> {
+pub(crate) fn frames(key: ApiKey, is_request: bool) -> Vec<Frame> {
     let direction = if is_request { "request " } else { "response " };
     let lines = FIXTURES.iter().filter(|(of, _)| *of == key).flat_map(|(_, text)| text.lines());
     lines.filter_map(|line| line.strip_prefix(direction)).map(parse).collect()

@@ -17,7 +17,7 @@ const PLAIN: &[u8] = &[0];
 const TAGGED: &[u8] = &[1, 9, 0];
 
 /// A body, without a header.
-pub struct Body {
+pub(crate) struct Body {
     /// Whose.
     pub key: ApiKey,
     /// A flexible version, whose elements are shortest.
@@ -56,7 +56,7 @@ impl Body {
 const EMPTY: &[u8] = &[1, 1];
 
 /// Bodies of every API that is served from typed messages.
-pub fn bodies() -> Vec<Body> {
+pub(crate) fn bodies() -> Vec<Body> {
     let config = |operation: &[u8], tags| [&[2, 1][..], operation, &[0], tags].concat();
     let alters = |key, version, operation: &[u8]| {
         let settings = Body::both(key, version, &[2, 2, 1], &[&[1][..], operation, &[0]].concat());

@@ -20,14 +20,14 @@ use fuser::{
 use super::medium::{Medium, Refused};
 
 /// The file, which a thread serves until this is dropped.
-pub struct Device {
+pub(crate) struct Device {
     served: Served,
     _mounted: BackgroundSession,
 }
 
 impl Device {
     /// Shows `medium` at `path`.
-    pub fn plug(medium: Medium, path: &Path) -> io::Result<Self> {
+    pub(crate) fn plug(medium: Medium, path: &Path) -> io::Result<Self> {
         File::create(path)?;
         let served = Served(Arc::new(Mutex::new(medium)));
         let mounted = fuser::spawn_mount(served.clone(), path, &Config::default())?;
@@ -35,12 +35,12 @@ impl Device {
     }
 
     /// The medium; no request is served while it is held.
-    pub fn medium(&self) -> MutexGuard<'_, Medium> {
+    pub(crate) fn medium(&self) -> MutexGuard<'_, Medium> {
         self.served.medium()
     }
 
     /// Takes the medium out of the kernel's reach.
-    pub fn unplug(self) -> Medium {
+    pub(crate) fn unplug(self) -> Medium {
         std::mem::take(&mut self.medium())
     }
 }

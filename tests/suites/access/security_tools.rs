@@ -23,14 +23,14 @@ use millrace_tests::{
     logins::{BRIEF_SESSION_MS, Listeners, Login},
 };
 
-pub const AUTHORIZER: [(&str, &str); 2] = [
+pub(crate) const AUTHORIZER: [(&str, &str); 2] = [
     ("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer"),
     ("super.users", "User:ANONYMOUS"),
 ];
 
 const WAIT: Duration = Duration::from_secs(120);
 
-pub fn words(line: &str) -> Vec<&str> {
+pub(crate) fn words(line: &str) -> Vec<&str> {
     line.split_whitespace().collect()
 }
 
@@ -48,7 +48,7 @@ fn assert_refused(line: &str, file: &str, cause: &str) {
 }
 
 /// Runs a load of one second. Checks that every record arrived and that no secret is shown.
-pub fn assert_measures(listeners: &Listeners, login: &Login, flags: &[&str]) {
+pub(crate) fn assert_measures(listeners: &Listeners, login: &Login, flags: &[&str]) {
     let (file, out) = (listeners.properties(login), listeners.path("out"));
     let load = words("bench run --duration=1 --warmup=0 --preheat=0 --rate=200 --partitions=2");
     let output = run(&[&load[..], flags, &["--command-config", &file, "--out", &out]].concat(), "");
@@ -139,7 +139,7 @@ fn security_of(login: &Login) -> ClientSecurity {
 }
 
 /// Nothing here retries, so a connection that the broker closed would fail a call or lose a record.
-pub fn assert_sessions_are_renewed(login: &Login) {
+pub(crate) fn assert_sessions_are_renewed(login: &Login) {
     let (security, address) = (security_of(login), &login.address);
     let mut config = ProducerConfig::new(address);
     config.retries = 0;

@@ -51,7 +51,7 @@ fn a_new_leader_recognizes_a_retry_of_each_of_the_last_five_batches() {
 }
 
 /// The epoch and end offset that OffsetForLeaderEpoch gives for partition 0, once `leader` leads.
-pub fn epoch_end(leader: SocketAddr, topic: &str, epoch: i32) -> (i32, i64) {
+pub(crate) fn epoch_end(leader: SocketAddr, topic: &str, epoch: i32) -> (i32, i64) {
     let mut partition = OffsetForLeaderPartition::default();
     (partition.current_leader_epoch, partition.leader_epoch) = (-1, epoch);
     let mut asked = OffsetForLeaderTopic::default();

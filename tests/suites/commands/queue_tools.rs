@@ -26,7 +26,7 @@ use millrace_tests::{
 
 const POLL: Duration = Duration::from_millis(50);
 
-pub const SETTINGS: [(&str, &str); 5] = [
+pub(crate) const SETTINGS: [(&str, &str); 5] = [
     ("offsets.topic.num.partitions", "1"),
     ("share.coordinator.state.topic.num.partitions", "1"),
     ("group.share.assignment.interval.ms", "0"),
@@ -35,7 +35,7 @@ pub const SETTINGS: [(&str, &str); 5] = [
 ];
 
 /// Runs commands against these bootstrap servers.
-pub struct Shell(pub String);
+pub(crate) struct Shell(pub String);
 
 impl Shell {
     fn words<'a>(&'a self, line: &'a str) -> Vec<&'a str> {
@@ -43,7 +43,7 @@ impl Shell {
     }
 
     /// The lines that a command prints, with single spaces between their words.
-    pub fn feed(&self, line: &str, input: &str) -> Vec<String> {
+    pub(crate) fn feed(&self, line: &str, input: &str) -> Vec<String> {
         let output = command::run(&self.words(line), input);
         assert!(output.status.success(), "{line}: {}", String::from_utf8_lossy(&output.stderr));
         let printed = String::from_utf8(output.stdout).expect("text");
@@ -51,7 +51,7 @@ impl Shell {
         lines.map(|it| Vec::from_iter(it.split_whitespace()).join(" ")).collect()
     }
 
-    pub fn run(&self, line: &str) -> Vec<String> {
+    pub(crate) fn run(&self, line: &str) -> Vec<String> {
         self.feed(line, "")
     }
 
@@ -66,13 +66,13 @@ impl Shell {
     }
 
     /// Creates the topic `jobs` with the records a to d, and the share group `g` at its start.
-    pub fn fill_queue(&self) {
+    pub(crate) fn fill_queue(&self) {
         self.run("topics create jobs --partitions 1");
         self.feed("produce jobs", "a\nb\nc\nd\n");
         self.run("groups reset-offsets g jobs --share --to-earliest --execute");
     }
 
-    pub fn consumer(&self) -> ShareConsumer {
+    pub(crate) fn consumer(&self) -> ShareConsumer {
         ShareConsumer::connect(ShareConfig::new(&self.0, "g"), &["jobs"]).expect("it listens")
     }
 }
@@ -85,7 +85,7 @@ fn start() -> (Server, Shell) {
 }
 
 /// Polls for records, each of which is written as its value and its delivery count.
-pub fn expect(consumer: &mut ShareConsumer, expected: &[&str]) -> Vec<Delivery> {
+pub(crate) fn expect(consumer: &mut ShareConsumer, expected: &[&str]) -> Vec<Delivery> {
     let mut all = Vec::new();
     eventually("the records arrive", || {
         for (record, delivery) in consumer.poll(POLL).expect("polled") {
@@ -228,7 +228,7 @@ fn share_groups_are_listed_reset_and_deleted_apart_from_consumer_groups() {
 }
 
 /// Joins the streams group `app`, whose one task reads `jobs`. The result leaves it.
-pub fn join_streams_group(broker: SocketAddr) -> impl FnOnce() {
+pub(crate) fn join_streams_group(broker: SocketAddr) -> impl FnOnce() {
     let mut part = Subtopology::default();
     (part.subtopology_id, part.source_topics) = ("0".into(), vec!["jobs".into()]);
     for name in ["app-counts-changelog", "foreign-changelog"] {

@@ -240,7 +240,7 @@ impl Run {
     }
 }
 
-pub fn read(cluster: &Cluster, topics: [&str; 2], isolation: Isolation) -> Output {
+pub(crate) fn read(cluster: &Cluster, topics: [&str; 2], isolation: Isolation) -> Output {
     let (mut output, bootstrap) = (Output::new(), cluster.bootstrap());
     for topic in topics {
         for partition in 0..PARTITIONS {
@@ -253,11 +253,11 @@ pub fn read(cluster: &Cluster, topics: [&str; 2], isolation: Isolation) -> Outpu
 }
 
 /// Panics with the first difference.
-pub fn assert_same(reader: &str, found: &Output, expected: &Output) {
+pub(crate) fn assert_same(reader: &str, found: &Output, expected: &Output) {
     assert_eq!(first_difference(found, expected), None, "{reader}");
 }
 
-pub fn variable(name: &str, default: u64) -> u64 {
+pub(crate) fn variable(name: &str, default: u64) -> u64 {
     env::var(name).map_or(default, |it| it.parse().unwrap_or_else(|_| panic!("{name}: no number")))
 }
 

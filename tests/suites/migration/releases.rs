@@ -10,28 +10,32 @@ use millrace_tests::install;
 
 /// A released commit, and the variable that may name a build of it.
 #[derive(Clone, Copy, Debug)]
-pub struct Release {
+pub(crate) struct Release {
     commit: &'static str,
     variable: &'static str,
 }
 
 impl Release {
     /// The first release that had clusters.
-    pub const FIRST_CLUSTERS: Self = Self { commit: "b0f9e66", variable: "MILLRACE_TEST_OLD_BIN" };
+    pub(crate) const FIRST_CLUSTERS: Self =
+        Self { commit: "b0f9e66", variable: "MILLRACE_TEST_OLD_BIN" };
     /// The only release whose highest protocol level is 4.
-    pub const V0_2: Self = Self { commit: "2aa82950", variable: "MILLRACE_TEST_LEVEL_4_BIN" };
+    pub(crate) const V0_2: Self =
+        Self { commit: "2aa82950", variable: "MILLRACE_TEST_LEVEL_4_BIN" };
     /// Its highest protocol level is 7.
-    pub const V0_3: Self = Self { commit: "666ffee5", variable: "MILLRACE_TEST_PREVIOUS_BIN" };
+    pub(crate) const V0_3: Self =
+        Self { commit: "666ffee5", variable: "MILLRACE_TEST_PREVIOUS_BIN" };
     /// The first release with protocol level 8.
-    pub const V0_4: Self = Self { commit: "c9204b9d", variable: "MILLRACE_TEST_LEVEL_8_BIN" };
+    pub(crate) const V0_4: Self =
+        Self { commit: "c9204b9d", variable: "MILLRACE_TEST_LEVEL_8_BIN" };
     /// The last release whose highest protocol level is 8.
-    pub const V0_5: Self = Self { commit: "a7686c74", variable: "MILLRACE_TEST_0_5_BIN" };
+    pub(crate) const V0_5: Self = Self { commit: "a7686c74", variable: "MILLRACE_TEST_0_5_BIN" };
     /// Its highest protocol level is 9.
-    pub const V0_6: Self = Self { commit: "bd9f12e3", variable: "MILLRACE_TEST_0_6_BIN" };
+    pub(crate) const V0_6: Self = Self { commit: "bd9f12e3", variable: "MILLRACE_TEST_0_6_BIN" };
     /// The latest release. Its highest protocol level is 10.
-    pub const V0_7: Self = Self { commit: "54d4bce2", variable: "MILLRACE_TEST_LATEST_BIN" };
+    pub(crate) const V0_7: Self = Self { commit: "54d4bce2", variable: "MILLRACE_TEST_LATEST_BIN" };
     /// A fixture stands for 0.1.0.
-    pub const ALL: [Self; 7] = [
+    pub(crate) const ALL: [Self; 7] = [
         Self::FIRST_CLUSTERS,
         Self::V0_2,
         Self::V0_3,
@@ -42,7 +46,7 @@ impl Release {
     ];
 
     /// The binary that the variable names, or else one that is built once into the cache.
-    pub fn binary(self) -> PathBuf {
+    pub(crate) fn binary(self) -> PathBuf {
         env::var_os(self.variable).map(PathBuf::from).unwrap_or_else(|| {
             let home = install::cache(&format!("release-{}", self.commit)).expect("a cache");
             install::once(&home, self.commit, |home| build_release(home, self.commit))

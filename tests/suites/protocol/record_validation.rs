@@ -14,7 +14,7 @@ const UNREADABLE: [&str; 3] = ["count-too-high", "gzip-cut-short", "lz4-linked-b
 const INVALID_RECORD: &str = "error 87";
 
 fn fixture(name: &str) -> Vec<u8> {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../engine/src/batch/fixtures");
+    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../engine/base/src/batch/fixtures");
     fs::read(folder.join(format!("{name}.bin"))).expect("a fixture")
 }
 

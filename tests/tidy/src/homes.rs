@@ -4,21 +4,25 @@ use super::{Finding, Source, source};
 
 /// Packages with a home: the path in code, and the files or folders that may name it.
 const HOMES: &[(&str, &[&str])] = &[
-    ("async_task", &["engine/src/io/runtime/"]),
-    ("glommio", &["engine/src/io/runtime/"]),
+    ("async_task", &["engine/base/src/io/runtime/"]),
+    ("glommio", &["engine/base/src/io/runtime/"]),
     (
         "io_uring",
-        &["engine/src/io/ring/uring/", "engine/src/io/ring/slot.rs", "engine/src/io/probe.rs"],
+        &[
+            "engine/base/src/io/ring/uring/",
+            "engine/base/src/io/ring/slot.rs",
+            "engine/base/src/io/probe.rs",
+        ],
     ),
-    ("mio", &["engine/src/io/ring/epoll/"]),
-    ("crossbeam", &["engine/src/io/", "engine/src/meta/writer", "bench/benches/hop.rs"]),
+    ("mio", &["engine/base/src/io/ring/epoll/"]),
+    ("crossbeam", &["engine/base/src/io/", "engine/src/meta/writer", "bench/benches/hop.rs"]),
     ("rkyv", &["engine/src/shard/messaging/frame.rs", "engine/src/peer/"]),
     ("openraft", &["engine/src/cluster/quorum/"]),
     ("rand", &["engine/src/cluster/quorum/runtime.rs"]),
-    ("rand_xoshiro", &["engine/src/random.rs"]),
-    ("strsim", &["engine/src/config/nearest.rs"]),
+    ("rand_xoshiro", &["engine/base/src/random.rs"]),
+    ("strsim", &["engine/base/src/config/nearest.rs"]),
     ("procfs_core", &["bench/src/accounting/"]),
-    ("crc_fast", &["engine/src/crc.rs"]),
+    ("crc_fast", &["engine/base/src/crc.rs"]),
     ("crc32c", &["tests/"]),
     (
         "siphasher",
@@ -33,18 +37,18 @@ const HOMES: &[(&str, &[&str])] = &[
         "regex",
         &[
             "engine/src/group/work/search.rs",
-            "engine/src/config/client_metrics.rs",
-            "engine/src/config/providers.rs",
+            "engine/base/src/config/client_metrics.rs",
+            "engine/base/src/config/providers.rs",
             "tools/src/pattern.rs",
-            "net/src/security/principal_rules.rs",
+            "net/client/src/security/principal_rules.rs",
             "net/src/monitor/console/records/filter.rs",
         ],
     ),
-    ("twox_hash", &["engine/src/group/topics.rs", "engine/src/batch/"]),
-    ("flate2", &["engine/src/batch/compress.rs"]),
-    ("snap", &["engine/src/batch/snappy.rs"]),
-    ("lz4_flex", &["engine/src/batch/"]),
-    ("zstd", &["engine/src/batch/compress.rs", "engine/src/batch/check/tests/"]),
+    ("twox_hash", &["engine/src/group/topics.rs", "engine/base/src/batch/"]),
+    ("flate2", &["engine/base/src/batch/compress.rs"]),
+    ("snap", &["engine/base/src/batch/snappy.rs"]),
+    ("lz4_flex", &["engine/base/src/batch/"]),
+    ("zstd", &["engine/base/src/batch/compress.rs", "engine/base/src/batch/check/tests/"]),
     (
         "futures_util",
         &[
@@ -63,7 +67,7 @@ const HOMES: &[(&str, &[&str])] = &[
             "engine/src/shard/tiering/reconcile.rs",
             "engine/src/tier/",
             "net/src/bucket/s3.rs",
-            "net/src/sink/",
+            "net/client/src/sink/",
         ],
     ),
     ("object_store", &["net/src/bucket/"]),
@@ -74,24 +78,25 @@ const HOMES: &[(&str, &[&str])] = &[
     ("http_body_util", HTTP),
     ("tokio", TOKIO),
     ("tokio_rustls", HTTP),
-    ("rustls", &["net/src/security/"]),
-    ("rustls_native_certs", &["net/src/security/tls/trust.rs"]),
-    ("aws_lc_rs", &["net/src/security/", "net/src/registry/schema.rs"]),
-    ("p12_keystore", &["net/src/security/keystore/"]),
-    ("pkcs8", &["net/src/security/keystore/"]),
-    ("x509_cert", &["net/src/security/certificate.rs"]),
+    ("rustls", &["net/src/security/", "net/client/src/security/"]),
+    ("rustls_native_certs", &["net/client/src/security/tls/trust.rs"]),
+    ("aws_lc_rs", &["net/src/security/", "net/client/src/security/", "net/src/registry/schema.rs"]),
+    ("p12_keystore", &["net/client/src/security/keystore/"]),
+    ("pkcs8", &["net/client/src/security/keystore/"]),
+    ("x509_cert", &["net/client/src/security/certificate.rs"]),
     ("jsonwebtoken", &["net/src/security/", "tests/src/pki.rs"]),
     ("rcgen", &["tests/src/pki.rs"]),
-    ("zeroize", &["net/src/security/"]),
+    ("zeroize", &["net/src/security/", "net/client/src/security/"]),
     (
         "base64",
         &[
             "net/src/security/",
-            "engine/src/types.rs",
+            "net/client/src/security/",
+            "engine/base/src/types.rs",
             "bench/src/latency/log.rs",
             "net/src/admin/",
             "net/src/monitor/console/records/",
-            "net/src/client/registry/",
+            "net/client/src/registry/",
             "net/src/registry/",
             "formats/src/",
             "tools/src/",
@@ -99,8 +104,11 @@ const HOMES: &[(&str, &[&str])] = &[
         ],
     ),
     ("prometheus_client", &["net/src/monitor/page/writer.rs"]),
-    ("kafka_wire", &["net/src/wire/typed.rs", DIFFERENTIAL]),
-    ("kafka_wire_core", &["net/src/wire/typed.rs", "net/src/wire/encoder.rs", DIFFERENTIAL]),
+    ("kafka_wire", &["net/client/src/wire/typed.rs", DIFFERENTIAL]),
+    (
+        "kafka_wire_core",
+        &["net/client/src/wire/typed.rs", "net/client/src/wire/encoder.rs", DIFFERENTIAL],
+    ),
     ("clap", CLAP),
     ("clap_complete", &["tools/src/manual.rs"]),
     ("clap_mangen", &["tools/src/manual.rs"]),
@@ -123,13 +131,14 @@ const HOMES: &[(&str, &[&str])] = &[
             "tools/src/mirror/schemas.rs",
             "formats/src/",
             "net/src/registry/",
-            "net/src/client/registry/",
+            "net/client/src/registry/",
             "tests/src/registry.rs",
             "tests/suites/registry/",
             "tests/suites/benchmark/bench_application/",
             "tools/src/cluster/plan_file.rs",
             "net/src/monitor/console/",
             "net/src/security/",
+            "net/client/src/security/",
             "tests/src/pki.rs",
             "tests/suites/node/monitoring/",
             "bench/src/",
@@ -144,11 +153,11 @@ const HOMES: &[(&str, &[&str])] = &[
             "tests/suites/cluster/cluster_verdicts.rs",
         ],
     ),
-    ("log_facade", &["engine/src/notice.rs", "tools/src/logging/"]),
+    ("log_facade", &["engine/base/src/notice.rs", "tools/src/logging/"]),
     (
         "jiff",
         &[
-            "engine/src/text/units.rs",
+            "engine/base/src/text/units.rs",
             "formats/src/json_schema/invent.rs",
             "bench/src/templates/placeholder.rs",
             "tools/src/groups/iso8601.rs",
@@ -218,16 +227,16 @@ const HOMES: &[(&str, &[&str])] = &[
 const HTTP: &[&str] = &[
     "net/src/admin/",
     "net/src/bucket/",
-    "net/src/security/endpoint.rs",
-    "net/src/security/http_client.rs",
-    "net/src/security/transport.rs",
+    "net/client/src/security/endpoint.rs",
+    "net/client/src/security/http_client.rs",
+    "net/client/src/security/transport.rs",
     "net/src/registry/",
-    "net/src/client/registry/",
+    "net/client/src/registry/",
 ];
 
 /// The same, and the durable sink, which uses only its channels.
 const TOKIO: &[&str] =
-    &[HTTP[0], HTTP[1], HTTP[2], HTTP[3], HTTP[4], HTTP[5], HTTP[6], "net/src/sink/"];
+    &[HTTP[0], HTTP[1], HTTP[2], HTTP[3], HTTP[4], HTTP[5], HTTP[6], "net/client/src/sink/"];
 
 /// Commands, and what is a flag of one wherever it is defined.
 const CLAP: &[&str] = &[
@@ -248,8 +257,8 @@ const DIFFERENTIAL: &str = "tests/programs/src/bin/differential/";
 /// Where lists are short nearly always, on the way of every request or in every log.
 const SMALLVEC: &[&str] = &[
     "engine/src/log/read/prefetch.rs",
-    "engine/src/io/buf/chain.rs",
-    "engine/src/io/sys.rs",
+    "engine/base/src/io/buf/chain.rs",
+    "engine/base/src/io/sys.rs",
     "engine/src/group/members/mod.rs",
     "engine/src/log/event.rs",
     "engine/src/log/producers/mod.rs",
@@ -261,14 +270,14 @@ const SMALLVEC: &[&str] = &[
     "engine/src/shard/",
     "net/src/handler/api/fetch",
     "net/src/handler/api/produce/mod.rs",
-    "net/src/security/tls/session.rs",
+    "net/client/src/security/tls/session.rs",
     "net/src/session/",
 ];
 
 /// The seam to the kernel, who tells its error codes apart, and the tests that inject them.
 const LIBC: &[&str] = &[
-    "engine/src/error.rs",
-    "engine/src/io/",
+    "engine/base/src/error.rs",
+    "engine/base/src/io/",
     "engine/src/log/format/files.rs",
     "engine/src/log/write/preallocate.rs",
     "engine/src/log/tests/",
@@ -281,7 +290,7 @@ const LIBC: &[&str] = &[
 ];
 
 /// Where the names of Kafka's error codes may stand: below, kinds of error say what to do.
-const CODES_FORBIDDEN: [&str; 2] = ["engine/src/", "bench/src/"];
+const CODES_FORBIDDEN: [&str; 3] = ["engine/base/src/", "engine/src/", "bench/src/"];
 
 /// A package is named only at home, so that it can be replaced there.
 pub(super) fn packages(source: &Source, findings: &mut Vec<Finding>) {
@@ -312,7 +321,8 @@ pub(super) fn error_codes(source: &Source, findings: &mut Vec<Finding>) {
     for (line, code) in source.production_code() {
         let names = ["ErrorCode", "error_code"];
         let named = names.iter().any(|name| source::words(code, name).next().is_some());
-        let defined = code.contains("enum ErrorCode") && !source.path.starts_with("net/src/wire/");
+        let defined =
+            code.contains("enum ErrorCode") && !source.path.starts_with("net/client/src/wire/");
         if (forbidden && named) || defined {
             let text = "Kafka's error codes are known to net::wire only".to_owned();
             push(source, line, "error-code", text, findings);

@@ -6,17 +6,21 @@
 use super::{Finding, Source, source};
 
 /// Crates and the crates of this workspace they may depend on, in any section of `Cargo.toml`.
-const CRATES: [(&str, &[&str]); 6] = [
-    ("engine", &[]),
+const CRATES: [(&str, &[&str]); 8] = [
+    ("engine/base", &[]),
+    ("engine", &["base"]),
     ("formats", &[]),
-    ("net", &["engine"]),
-    ("bench", &["engine", "net"]),
+    ("net/client", &["base"]),
+    ("net", &["client", "engine"]),
+    // Only its micro benchmarks use the broker's crates.
+    ("bench", &["base", "client", "engine", "net"]),
     ("tools", &["engine", "formats", "net", "bench"]),
-    ("tests", &["engine", "net", "bench", "tools"]),
+    ("tests", &["client", "engine", "net", "bench", "tools"]),
 ];
 
-/// Modules of `engine` and the modules of it that each may name.
-const ENGINE: [(&str, &[&str]); 31] = [
+/// Modules of `engine` and `engine/base`, and the modules of them that each may name.
+const ENGINE: &[(&str, &[&str])] = &[
+    ("scram", &[]),
     ("crc", &[]),
     ("fields", &[]),
     ("notice", &[]),
@@ -95,9 +99,8 @@ const ENGINE: [(&str, &[&str]); 31] = [
 ];
 
 /// Modules of `net` and the modules of it that each may name.
-const NET: [(&str, &[&str]); 19] = [
+const NET: &[(&str, &[&str])] = &[
     ("limits", &[]),
-    ("wire", &[]),
     ("security", &["wire", "limits"]),
     ("conn", &["wire", "security", "handler", "route", "recorder", "limits"]),
     ("route", &["wire", "limits"]),
@@ -114,25 +117,33 @@ const NET: [(&str, &[&str]); 19] = [
         "monitor",
         &["admin", "client", "recorder", "registry", "security", "telemetry", "wire", "limits"],
     ),
-    ("client", &["security", "wire"]),
-    ("sink", &["wire", "limits"]),
     ("broker", &["*"]),
     ("lib", &["*"]),
 ];
 
-/// What a module of `net` may name of `engine`; those without a row may name all.
-const NET_TO_ENGINE: [(&str, &[&str]); 4] = [
-    ("sink", &["batch", "io", "limits"]),
-    ("wire", &["types", "batch", "limits", "error", "io"]),
-    ("client", &["acl", "types", "batch", "limits", "error", "io", "text", "fields"]),
-    ("admin", &["types", "metrics", "error", "config"]),
+/// The lower modules of `net/client`, and the modules of it that each may name.
+const CLIENT: &[(&str, &[&str])] = &[
+    ("limits", &[]),
+    ("wire", &[]),
+    ("security", &["error", "limits"]),
+    ("sink", &["wire", "limits"]),
+    ("*", &["*"]),
 ];
 
-/// What the sources of `bench` may name of `net`: a broker is seen through the protocol only.
-const BENCH_TO_NET: [&str; 2] = ["client", "sink"];
+/// What a module of `net/client` may name of `engine/base`.
+const CLIENT_TO_BASE: &[(&str, &[&str])] = &[
+    ("sink", &["batch", "io", "limits"]),
+    ("wire", &["types", "batch", "limits", "error", "io"]),
+    ("security", &["*"]),
+    ("*", &["acl", "types", "batch", "limits", "error", "io", "text", "fields"]),
+];
 
-/// What they may name of `engine`: the readers of users' files, settings and seeded numbers.
-const BENCH_TO_ENGINE: [&str; 3] = ["config", "text", "random"];
+/// What `net::admin` may name of `engine`.
+const ADMIN_TO_ENGINE: [&str; 4] = ["types", "metrics", "error", "config"];
+
+/// What the sources of `bench` may name of `engine/base`: the readers of users' files, seeded
+/// numbers and the table of settings.
+const BENCH_TO_BASE: [&str; 3] = ["config", "random", "text"];
 
 /// Modules of `engine` that are only for what runs below its `shard`, and for the composition root.
 const ENGINE_INNER: [&str; 1] = ["log"];
@@ -172,21 +183,26 @@ pub(super) fn modules(source: &Source, findings: &mut Vec<Finding>) {
         findings.push(Finding { path: source.path.clone(), line, rule: "import", text });
     };
     let table: &[(&str, &[&str])] = match krate {
-        "engine" => &ENGINE,
-        "net" => &NET,
+        "engine" | "engine/base" => ENGINE,
+        "net" => NET,
+        "net/client" => CLIENT,
         _ => &[("*", &["*"])],
     };
-    let row = table.iter().find(|(name, _)| *name == module || *name == "*");
-    let Some((_, own)) = row else {
+    let Some(own) = row(table, module) else {
         push(1, format!("module {module} has no row in the table of imports"));
         return;
     };
     for (line, root, named) in named_modules(source) {
         let allowed = match (krate, root) {
-            (_, "crate") => named == module || is_allowed(own, &named),
+            (_, "crate") | ("net", "millrace_client") => named == module || is_allowed(own, &named),
             ("net", "millrace_engine") => engine_from_net(module, &named),
-            ("bench", "millrace_net") => is_allowed(&BENCH_TO_NET, &named),
-            ("bench", "millrace_engine") => is_allowed(&BENCH_TO_ENGINE, &named),
+            ("net/client", "millrace_base") => {
+                row(CLIENT_TO_BASE, module).is_some_and(|it| is_allowed(it, &named))
+            }
+            // A broker is seen only through the client.
+            ("bench", "millrace_client") => !["wire", "limits"].contains(&named.as_str()),
+            ("bench", "millrace_base") => is_allowed(&BENCH_TO_BASE, &named),
+            ("bench" | "net/client", _) => false,
             _ => true,
         };
         if !allowed {
@@ -195,14 +211,18 @@ pub(super) fn modules(source: &Source, findings: &mut Vec<Finding>) {
     }
 }
 
+fn row<'a>(table: &[(&str, &'a [&'a str])], module: &str) -> Option<&'a [&'a str]> {
+    table.iter().find(|(name, _)| *name == module || *name == "*").map(|it| it.1)
+}
+
 fn is_allowed(row: &[&str], named: &str) -> bool {
     row.contains(&"*") || row.contains(&named)
 }
 
 fn engine_from_net(module: &str, named: &str) -> bool {
-    match NET_TO_ENGINE.iter().find(|(name, _)| *name == module) {
-        Some((_, row)) => is_allowed(row, named),
-        None => !ENGINE_INNER.contains(&named) || ENGINE_STARTERS.contains(&module),
+    match module {
+        "admin" => is_allowed(&ADMIN_TO_ENGINE, named),
+        _ => !ENGINE_INNER.contains(&named) || ENGINE_STARTERS.contains(&module),
     }
 }
 
@@ -210,7 +230,8 @@ fn engine_from_net(module: &str, named: &str) -> bool {
 fn named_modules(source: &Source) -> Vec<(usize, &'static str, String)> {
     let mut named = Vec::new();
     for (line, code) in source.production_code() {
-        for root in ["crate", "millrace_engine", "millrace_net"] {
+        for root in ["crate", "millrace_base", "millrace_client", "millrace_engine", "millrace_net"]
+        {
             for at in source::words(code, root) {
                 let Some(behind) = code[at + root.len()..].strip_prefix("::") else { continue };
                 let names = match behind.strip_prefix('{') {

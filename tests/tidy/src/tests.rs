@@ -123,37 +123,37 @@ fn code(lines: usize) -> String {
 #[test]
 fn a_clean_file_has_no_findings() {
     let text = "//! A module.\n\n/// Says so.\npub fn answer() -> u8 {\n    42\n}\n";
-    assert_eq!(broken("engine/src/types.rs", text), Vec::<&str>::new());
+    assert_eq!(broken("engine/base/src/types.rs", text), Vec::<&str>::new());
 }
 
 #[test]
 fn a_long_file_is_reported() {
-    assert_eq!(broken("net/src/wire/frame.rs", &code(601)), ["file-size"]);
-    assert_eq!(broken("net/src/wire/frame.rs", &code(600)), Vec::<&str>::new());
-    assert_eq!(broken("net/src/wire/tests.rs", &code(601)), Vec::<&str>::new());
-    assert_eq!(broken("net/src/wire/tests.rs", &code(1201)), ["file-size"]);
+    assert_eq!(broken("net/client/src/wire/frame.rs", &code(601)), ["file-size"]);
+    assert_eq!(broken("net/client/src/wire/frame.rs", &code(600)), Vec::<&str>::new());
+    assert_eq!(broken("net/client/src/wire/tests.rs", &code(601)), Vec::<&str>::new());
+    assert_eq!(broken("net/client/src/wire/tests.rs", &code(1201)), ["file-size"]);
 }
 
 #[test]
 fn a_long_function_is_reported() {
     let long = format!("fn long(a: [u8; 2]) -> u8 {{\n{}}}\n", "    a();\n".repeat(69));
-    assert_eq!(broken("net/src/wire/frame.rs", &long), ["function-size"]);
+    assert_eq!(broken("net/client/src/wire/frame.rs", &long), ["function-size"]);
     let fits = format!("fn fits() {{\n{}}}\n", "    a();\n".repeat(68));
-    assert_eq!(broken("net/src/wire/frame.rs", &fits), Vec::<&str>::new());
+    assert_eq!(broken("net/client/src/wire/frame.rs", &fits), Vec::<&str>::new());
     let declared = format!("trait T {{\n    fn declared(&self);\n{}}}\n", code(70));
-    assert_eq!(broken("net/src/wire/frame.rs", &declared), Vec::<&str>::new());
+    assert_eq!(broken("net/client/src/wire/frame.rs", &declared), Vec::<&str>::new());
 }
 
 #[test]
 fn a_wide_line_is_reported() {
     let line = format!("// {}\n", "x".repeat(98));
-    assert_eq!(broken("net/src/wire/frame.rs", &line), ["line-width"]);
+    assert_eq!(broken("net/client/src/wire/frame.rs", &line), ["line-width"]);
 }
 
 #[test]
 fn long_inline_tests_are_reported() {
     let text = format!("{}#[cfg(test)]\nmod tests {{\n{}}}\n", code(1), code(150));
-    assert_eq!(broken("net/src/wire/frame.rs", &text), ["test-size"]);
+    assert_eq!(broken("net/client/src/wire/frame.rs", &text), ["test-size"]);
 }
 
 #[test]
@@ -189,27 +189,30 @@ fn unsafe_code_is_reported_outside_its_files_and_without_a_reason() {
     let silent = "fn f() { unsafe { g() } }\n";
     let reasoned = "fn f() {\n    // SAFETY: g has no contract.\n    unsafe { g() }\n}\n";
     assert_eq!(broken("engine/src/log/read.rs", reasoned), ["unsafe"]);
-    assert_eq!(broken("engine/src/io/port.rs", reasoned), ["unsafe"]);
-    assert_eq!(broken("engine/src/io/buf.rs", silent), ["unsafe"]);
-    assert_eq!(broken("engine/src/io/buf.rs", reasoned), Vec::<&str>::new());
+    assert_eq!(broken("engine/base/src/io/port.rs", reasoned), ["unsafe"]);
+    assert_eq!(broken("engine/base/src/io/buf.rs", silent), ["unsafe"]);
+    assert_eq!(broken("engine/base/src/io/buf.rs", reasoned), Vec::<&str>::new());
     let distant = "// SAFETY: of f.\nfn f() {}\n\nunsafe impl Send for A {}\n";
-    assert_eq!(broken("engine/src/io/buf.rs", distant), ["unsafe"]);
+    assert_eq!(broken("engine/base/src/io/buf.rs", distant), ["unsafe"]);
     let split = "// SAFETY: g has none.\nlet a =\n    unsafe { g() };\n";
-    assert_eq!(broken("engine/src/io/buf.rs", split), Vec::<&str>::new());
+    assert_eq!(broken("engine/base/src/io/buf.rs", split), Vec::<&str>::new());
 }
 
 #[test]
 fn an_import_against_the_stream_is_reported() {
     for (path, text) in [
-        ("engine/src/batch/check.rs", "use crate::log::Marks;\n"),
-        ("engine/src/io/file.rs", "use crate::{\n    types::Offset,\n    batch::Header,\n};\n"),
-        ("engine/src/types.rs", "fn f() { crate::limits::g() }\n"),
+        ("engine/base/src/batch/check.rs", "use crate::log::Marks;\n"),
+        (
+            "engine/base/src/io/file.rs",
+            "use crate::{\n    types::Offset,\n    batch::Header,\n};\n",
+        ),
+        ("engine/base/src/types.rs", "fn f() { crate::limits::g() }\n"),
         ("engine/src/drawer.rs", "fn f() {}\n"),
-        ("net/src/wire/frame.rs", "use millrace_engine::shard::Command;\n"),
-        ("net/src/wire/frame.rs", "use crate::conn::Connection;\n"),
+        ("net/client/src/wire/frame.rs", "use millrace_engine::shard::Command;\n"),
+        ("net/client/src/wire/frame.rs", "use crate::conn::Connection;\n"),
         ("net/src/handler/fetch.rs", "use millrace_engine::log::Log;\n"),
-        ("net/src/client/producer.rs", "use crate::handler::produce;\n"),
-        ("bench/src/load.rs", "use millrace_net::wire::Frame;\n"),
+        ("net/client/src/producer.rs", "use millrace_net::handler::produce;\n"),
+        ("bench/src/load.rs", "use millrace_client::wire::Frame;\n"),
         ("bench/src/load.rs", "use millrace_engine::shard::Command;\n"),
     ] {
         assert_eq!(broken(path, text), ["import"], "{path}: {text}");
@@ -218,7 +221,7 @@ fn an_import_against_the_stream_is_reported() {
         ("engine/src/log/read.rs", "use crate::{batch::{Codec, Header}, io::buf::Chain};\n"),
         ("engine/src/log/read.rs", "use crate::log::state::Shared;\n"),
         ("net/src/handler/fetch.rs", "use crate::wire::{ErrorCode, fetch};\n"),
-        ("net/src/client/producer.rs", "use millrace_engine::{batch::Codec, types::Offset};\n"),
+        ("net/client/src/producer.rs", "use millrace_base::{batch::Codec, types::Offset};\n"),
     ] {
         assert_eq!(broken(path, text), Vec::<&str>::new(), "{path}: {text}");
     }

@@ -4,13 +4,16 @@ use super::{Finding, Source, source};
 
 /// The only files, or folders, that may hold unsafe code, each with the reason.
 const ALLOWED: [(&str, &str); 10] = [
-    ("engine/src/io/buf/fill.rs", "memory that a caller writes into"),
-    ("engine/src/io/buf/memory.rs", "aligned allocations and huge pages"),
-    ("engine/src/io/buf.rs", "aligned memory that the kernel writes into"),
-    ("engine/src/io/file/copy_on_write.rs", "the ioctls of btrfs"),
-    ("engine/src/io/priority.rs", "setpriority, which neither the standard library nor nix has"),
-    ("engine/src/io/sys.rs", "system calls that the standard library lacks"),
-    ("engine/src/io/ring/", "the ring and the buffers that the kernel is lent"),
+    ("engine/base/src/io/buf/fill.rs", "memory that a caller writes into"),
+    ("engine/base/src/io/buf/memory.rs", "aligned allocations and huge pages"),
+    ("engine/base/src/io/buf.rs", "aligned memory that the kernel writes into"),
+    ("engine/base/src/io/file/copy_on_write.rs", "the ioctls of btrfs"),
+    (
+        "engine/base/src/io/priority.rs",
+        "setpriority, which neither the standard library nor nix has",
+    ),
+    ("engine/base/src/io/sys.rs", "system calls that the standard library lacks"),
+    ("engine/base/src/io/ring/", "the ring and the buffers that the kernel is lent"),
     ("tests/src/kernel.rs", "limits, users and filters of a child process"),
     ("tests/src/ready.rs", "a wait for many sockets at once"),
     ("engine/tests/memory/counting.rs", "an allocator that counts"),

@@ -12,7 +12,7 @@ use crate::failure::{Failure, Outcome};
 
 /// Which resources.
 #[derive(Debug, Args)]
-pub struct Resources {
+pub(crate) struct Resources {
     /// A topic, or * for all; may be repeated
     #[arg(long, value_name = "NAME")]
     topic: Vec<String>,
@@ -39,7 +39,7 @@ pub struct Resources {
 
 /// One resource name, and how it is compared.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Pattern<'n> {
+pub(crate) struct Pattern<'n> {
     pub kind: ResourceType,
     pub name: &'n str,
     pub pattern: PatternFilter,
@@ -53,7 +53,7 @@ const CLUSTER: Pattern<'_> = Pattern {
 
 impl Pattern<'_> {
     /// Selects all its ACLs.
-    pub fn filter(&self) -> Filter {
+    pub(crate) fn filter(&self) -> Filter {
         let name = Some(self.name.to_owned());
         Filter { kind: Some(self.kind), name, pattern: self.pattern, ..Filter::default() }
     }
@@ -61,7 +61,7 @@ impl Pattern<'_> {
 
 impl Resources {
     /// All that the flags name.
-    pub fn all(&self) -> Vec<Pattern<'_>> {
+    pub(crate) fn all(&self) -> Vec<Pattern<'_>> {
         let lists = [
             (ResourceType::Topic, &self.topic),
             (ResourceType::Group, &self.group),
@@ -85,7 +85,7 @@ impl Resources {
 #[derive(Debug, Args)]
 #[command(group = ArgGroup::new("who").multiple(true))]
 #[command(group = ArgGroup::new("role").multiple(true).requires_all(["topic", "allow_principal"]))]
-pub struct Rules {
+pub(crate) struct Rules {
     /// A principal to allow, or User:* for all; may be repeated
     #[arg(long, value_name = "User:NAME", value_parser = principal, group = "who")]
     allow_principal: Vec<String>,
@@ -117,7 +117,10 @@ pub struct Rules {
 
 impl Rules {
     /// The entries for each resource. There are none if no principal is named.
-    pub fn on<'r>(&self, resources: &'r Resources) -> Outcome<Vec<(Pattern<'r>, BTreeSet<Entry>)>> {
+    pub(crate) fn on<'r>(
+        &self,
+        resources: &'r Resources,
+    ) -> Outcome<Vec<(Pattern<'r>, BTreeSet<Entry>)>> {
         // clap waives a required flag that conflicts with a given one.
         if self.idempotent && !self.producer {
             return Err(Failure::line("--idempotent needs --producer"));
@@ -199,7 +202,7 @@ impl Rules {
 }
 
 /// Reads `TYPE:NAME`.
-pub fn principal(text: &str) -> Result<String, String> {
+pub(crate) fn principal(text: &str) -> Result<String, String> {
     match text.trim().split_once(':') {
         Some((kind, name)) if !kind.is_empty() && !name.is_empty() => Ok(text.trim().to_owned()),
         _ => Err("expected a type and a name, such as User:alice".to_owned()),

@@ -19,7 +19,7 @@ use crate::{
 
 /// The actions on ACLs.
 #[derive(Debug, Subcommand)]
-pub enum Acls {
+pub(crate) enum Acls {
     /// List the ACLs of some resources, or all
     #[command(visible_alias = "--list")]
     List(List),
@@ -33,7 +33,7 @@ pub enum Acls {
 
 /// Which ACLs to list.
 #[derive(Debug, Args)]
-pub struct List {
+pub(crate) struct List {
     #[command(flatten)]
     administration: Administration,
     #[command(flatten)]
@@ -51,7 +51,7 @@ pub struct List {
 
 /// Which ACLs to add or remove.
 #[derive(Debug, Args)]
-pub struct Change {
+pub(crate) struct Change {
     #[command(flatten)]
     administration: Administration,
     #[command(flatten)]
@@ -65,7 +65,7 @@ pub struct Change {
 
 impl Acls {
     /// Runs the command.
-    pub fn run(self) -> Outcome {
+    pub(crate) fn run(self) -> Outcome {
         match self {
             Self::List(action) => action.run(),
             Self::Add(action) => action.add(),

@@ -35,7 +35,7 @@ fn constant(name: &str) -> String {
 }
 
 /// One entry.
-pub fn entry(entry: &Entry) -> String {
+pub(crate) fn entry(entry: &Entry) -> String {
     format!(
         "(principal={}, host={}, operation={}, permissionType={})",
         escape_controls(&entry.principal),
@@ -46,7 +46,7 @@ pub fn entry(entry: &Entry) -> String {
 }
 
 /// An indented line for each entry.
-pub fn entries<'e>(entries: impl Iterator<Item = &'e Entry>) -> String {
+pub(crate) fn entries<'e>(entries: impl Iterator<Item = &'e Entry>) -> String {
     entries.map(|it| format!("\t{}\n", entry(it))).collect()
 }
 
@@ -55,7 +55,7 @@ fn pattern_of(acl: &Acl) -> Pattern<'_> {
 }
 
 /// Prints sorted ACLs, in a paragraph for each resource.
-pub fn listing<'a>(output: &mut Output, acls: impl Iterator<Item = &'a Acl>) -> Outcome {
+pub(crate) fn listing<'a>(output: &mut Output, acls: impl Iterator<Item = &'a Acl>) -> Outcome {
     let acls: Vec<&Acl> = acls.collect();
     acls.chunk_by(|one, next| pattern_of(one) == pattern_of(next)).try_for_each(|acls| {
         let lines = entries(acls.iter().map(|acl| &acl.entry));
@@ -64,7 +64,7 @@ pub fn listing<'a>(output: &mut Output, acls: impl Iterator<Item = &'a Acl>) -> 
 }
 
 /// One ACL as JSON.
-pub fn object(acl: &Acl) -> Json {
+pub(crate) fn object(acl: &Acl) -> Json {
     Json::Object(vec![
         ("resource_type", Json::from(constant(acl.kind.name()))),
         ("name", (*acl.name).into()),

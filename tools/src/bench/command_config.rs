@@ -10,7 +10,7 @@ use crate::{failure::Outcome, profiles::REGISTRY_SETTINGS, settings};
 
 /// How to reach a secured cluster.
 #[derive(Debug, Args)]
-pub struct CommandConfig {
+pub(crate) struct CommandConfig {
     /// Client properties file with the TLS and SASL settings, and optionally bootstrap.servers; its
     /// other settings do not change the load
     #[arg(long, value_name = "FILE")]
@@ -18,12 +18,12 @@ pub struct CommandConfig {
 }
 
 impl CommandConfig {
-    pub fn path(&self) -> Option<&Path> {
+    pub(crate) fn path(&self) -> Option<&Path> {
         self.command_config.as_deref()
     }
 
     /// Returns the file's security settings and its `bootstrap.servers`.
-    pub fn read(&self) -> Outcome<(SecuritySettings, Option<String>)> {
+    pub(crate) fn read(&self) -> Outcome<(SecuritySettings, Option<String>)> {
         let (mut security, mut servers) = (SecuritySettings::default(), None);
         let Some(path) = &self.command_config else { return Ok((security, servers)) };
         let (file, properties) = settings::properties("--command-config", path)?;

@@ -22,7 +22,7 @@ const NOT_COMPARABLE: u8 = 2;
 /// A change counts only if it exceeds both the threshold and the variation between repetitions.
 /// Measuring that variation needs at least 3 repetitions in each run.
 #[derive(Debug, Args)]
-pub struct Compare {
+pub(crate) struct Compare {
     /// result.json of the earlier run, or its directory
     #[arg(value_name = "EARLIER")]
     earlier: PathBuf,
@@ -35,7 +35,7 @@ pub struct Compare {
 }
 
 impl Compare {
-    pub fn run(&self) -> Outcome {
+    pub(crate) fn run(&self) -> Outcome {
         let comparison = self.compare().map_err(|reason| {
             let reason = escape_controls(&reason);
             Failure::Coded(format!("cannot compare the runs: {reason}"), NOT_COMPARABLE)

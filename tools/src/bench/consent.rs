@@ -14,7 +14,7 @@ use crate::{
 
 /// The answers that can be given beforehand.
 #[derive(Clone, Copy, Debug, Args)]
-pub struct Consent {
+pub(crate) struct Consent {
     /// Check the permissions and the topic, print how much would be written and the first templated
     /// records, and write nothing; hosts are not contacted or checked
     #[arg(long)]
@@ -30,7 +30,7 @@ pub struct Consent {
 
 impl Consent {
     /// States what was `found`, and returns whether to write. Fails if the user does not agree.
-    pub fn obtain(self, found: &Preflight) -> Outcome<bool> {
+    pub(crate) fn obtain(self, found: &Preflight) -> Outcome<bool> {
         let volume = escape_controls(&found.volume);
         if self.dry_run {
             let mut output = Output::new();
@@ -64,7 +64,11 @@ impl Consent {
     }
 
     /// Asks how many producers share the load of a payload topic, or else returns a notice.
-    pub fn ask_for_producers(self, scenario: &mut Scenario, ids: usize) -> Outcome<Option<String>> {
+    pub(crate) fn ask_for_producers(
+        self,
+        scenario: &mut Scenario,
+        ids: usize,
+    ) -> Outcome<Option<String>> {
         let hint = format!("its newest records have {ids} producer IDs");
         if !self.may_ask() {
             return Ok(Some(format!(

@@ -45,7 +45,7 @@ const DEFAULT_REPORTING_INTERVAL: Duration = Duration::from_secs(5);
 #[derive(Debug, Subcommand)]
 #[command(after_help = "To get a first report on your own cluster in 35 s:\n  millrace bench run \
         small-latency --bootstrap-server HOST:9092")]
-pub enum Bench {
+pub(crate) enum Bench {
     /// Run a benchmark scenario and write a report
     Run(Box<run::Limited>),
     /// Find the producer settings that keep a latency limit at a rate, for each acks
@@ -71,7 +71,7 @@ pub enum Bench {
 
 /// A load, and how to report it.
 #[derive(Debug, Args)]
-pub struct Single {
+pub(crate) struct Single {
     #[command(flatten)]
     load: Load,
     #[command(flatten)]
@@ -121,7 +121,7 @@ fn print_progress(line: &str) {
 
 impl Bench {
     /// Runs the command.
-    pub fn run(self) -> Outcome {
+    pub(crate) fn run(self) -> Outcome {
         // Each producer holds a ring and three sockets; who runs out is told so then.
         let _as_before = millrace_engine::io::probe::descriptors(0);
         match self {

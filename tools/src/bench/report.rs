@@ -15,7 +15,7 @@ use crate::{
 
 /// Render the stored results of one or more runs
 #[derive(Debug, Args)]
-pub struct Report {
+pub(crate) struct Report {
     /// result.json of a run, or its directory; runs of the same scenario appear side by side
     #[arg(required = true, value_name = "FILE")]
     results: Vec<PathBuf>,
@@ -44,7 +44,7 @@ enum Format {
 }
 
 impl Report {
-    pub fn run(&self) -> Outcome {
+    pub(crate) fn run(&self) -> Outcome {
         let mut runs = self.results.iter().map(|it| read(it)).collect::<Outcome<Vec<_>>>()?;
         // Version 0.1.0 stored them.
         runs.iter_mut().for_each(RunResult::hide_secrets);
@@ -79,6 +79,6 @@ impl Report {
 }
 
 /// Reads the result in this file, or in this folder.
-pub fn read(path: &Path) -> Outcome<RunResult> {
+pub(crate) fn read(path: &Path) -> Outcome<RunResult> {
     RunResult::read(path).map_err(Failure::Line)
 }

@@ -11,7 +11,7 @@ use crate::{bootstrap, failure::Outcome, settings, startup::Startup};
 
 /// Send one record at a time and wait until it is read, like kafka-e2e-latency
 #[derive(Debug, Args)]
-pub struct RoundTrip {
+pub(crate) struct RoundTrip {
     /// Comma-separated bootstrap brokers [default: localhost:9092]
     #[arg(long, short = 'b', value_name = "HOST:PORT")]
     bootstrap_server: Option<String>,
@@ -31,7 +31,7 @@ pub struct RoundTrip {
 
 impl RoundTrip {
     /// Prints each line as it is known.
-    pub fn run(self) -> Outcome {
+    pub(crate) fn run(self) -> Outcome {
         let mut producer = ProducerConfig::new(bootstrap::DEFAULT_SERVERS);
         let mut consumer = ConsumerConfig::new(bootstrap::DEFAULT_SERVERS);
         let mut set = |name: &str, value: &str| {

@@ -32,7 +32,7 @@ use millrace_bench::{
 };
 use millrace_engine::{notice, text::escape_controls};
 use millrace_net::client::security::SecuritySettings;
-pub use replay::Replay;
+pub(crate) use replay::Replay;
 
 use super::{
     INVALID_RUN, LIMIT_MISSED, command_config::CommandConfig, consent::Consent, worker::Secret,
@@ -55,7 +55,7 @@ const KAFKA_ADVICE: &str = "; if the broker is Kafka, start it with \
 
 /// A scenario and what it is put on.
 #[derive(Debug, Args)]
-pub struct Run {
+pub(crate) struct Run {
     /// Name of a built-in scenario (see below), a TOML scenario file, or an OpenMessaging Benchmark
     /// YAML workload [default: 1,000 records/s of 1 KiB for 30 s, as changed by the flags]
     scenario: Option<String>,
@@ -73,7 +73,7 @@ pub struct Run {
 /// The same, with a latency limit as `knee` and `tune` take it.
 #[derive(Debug, Args)]
 #[command(after_help = after_help())]
-pub struct Limited {
+pub(crate) struct Limited {
     /// Exit with code 4 if acknowledgement or reply latency exceeds this many ms; short for --limit
     #[arg(long, value_name = "MS")]
     max_latency_ms: Option<f64>,
@@ -91,7 +91,7 @@ pub struct Limited {
     real client confirms the answer. Without a target it starts three nodes. --vary replaces the \
     values of a setting, and a flag such as --acks fixes it. Exit code 4 means that no settings \
     keep the limit with the safest acks.")]
-pub struct Tune {
+pub(crate) struct Tune {
     #[command(flatten)]
     question: Question,
     /// Properties file with your producer's present settings, which others have to beat [default:
@@ -125,7 +125,7 @@ enum Cpus {
 /// The same, and what is searched for.
 #[derive(Debug, Args)]
 #[command(after_help = after_help())]
-pub struct Knee {
+pub(crate) struct Knee {
     #[command(flatten)]
     goal: Goal,
     #[command(flatten)]
@@ -189,13 +189,13 @@ fn after_help() -> String {
 
 impl Limited {
     /// Measures the scenario, at each of its points if it has several.
-    pub fn run(mut self) -> Outcome {
+    pub(crate) fn run(mut self) -> Outcome {
         let (scenario, notices) = self.scenario()?;
         self.run.setup.measure(&scenario, Purpose::Measure, notices)
     }
 
     /// The same, of one that must have them.
-    pub fn sweep(mut self) -> Outcome {
+    pub(crate) fn sweep(mut self) -> Outcome {
         let (scenario, notices) = self.scenario()?;
         if scenario.vary.is_empty() {
             return Err(Failure::line(
@@ -216,7 +216,7 @@ impl Limited {
 
 impl Tune {
     /// Explores.
-    pub fn run(mut self) -> Outcome {
+    pub(crate) fn run(mut self) -> Outcome {
         let effort = if self.quick { Effort::Quick } else { Effort::Full };
         let present = self.producer_config.as_deref();
         let tuning = Tuning { max_latency_ms: self.question.max_latency_ms, effort, present };
@@ -261,7 +261,7 @@ impl Run {
 
 impl Knee {
     /// Searches.
-    pub fn run(mut self) -> Outcome {
+    pub(crate) fn run(mut self) -> Outcome {
         let (scenario, notices) = self.run.scenario(None)?;
         self.run.setup.measure(&scenario, Purpose::Search(self.goal), notices)
     }
@@ -551,7 +551,7 @@ fn cleaner() -> Outcome<Cleaner> {
 }
 
 /// Where this program starts brokers.
-pub fn launcher(folder: PathBuf) -> Outcome<BrokerLauncher> {
+pub(crate) fn launcher(folder: PathBuf) -> Outcome<BrokerLauncher> {
     let millrace = std::env::current_exe().map_err(|error| {
         Failure::line(format!("cannot find the path of the millrace binary: {error}"))
     })?;
@@ -559,7 +559,7 @@ pub fn launcher(folder: PathBuf) -> Outcome<BrokerLauncher> {
 }
 
 /// A line in place of the last one, where somebody watches.
-pub fn show(text: &str) {
+pub(crate) fn show(text: &str) {
     if io::stderr().is_terminal() {
         // Nobody misses a line that cannot be shown.
         let _ = write!(io::stderr(), "\r\x1b[K{}", escape_controls(text));

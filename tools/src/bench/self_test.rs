@@ -20,7 +20,7 @@ use crate::{
 ///
 /// Run this on an idle host. Exit code 3 means that a check failed.
 #[derive(Debug, Args)]
-pub struct SelfTest {
+pub(crate) struct SelfTest {
     /// Comma-separated drivers to measure against a null sink
     #[arg(long, value_enum, value_delimiter = ',', default_value = "native")]
     drivers: Vec<Driver>,
@@ -32,7 +32,7 @@ pub struct SelfTest {
 
 impl SelfTest {
     /// Prints each check as it is done.
-    pub fn run(&self) -> Outcome {
+    pub(crate) fn run(&self) -> Outcome {
         let mut missed = print(&self_test::virtual_time())?;
         missed += print(&self_test::wall_time()?)?;
         missed += print(&self_test::overhead()?)?;

@@ -18,7 +18,7 @@ use crate::{
 ///
 /// Nothing can be read back, so pass `--consumers 0 --subscriptions 0` to `millrace bench run`.
 #[derive(Debug, Args)]
-pub struct Sink {
+pub(crate) struct Sink {
     /// Port to listen on, on the loopback interface
     #[arg(long, default_value_t = 9092)]
     port: u16,
@@ -57,7 +57,7 @@ enum Mode {
 
 impl Sink {
     /// Serves until a signal ends the process, or the disk fails.
-    pub fn run(&self) -> Outcome {
+    pub(crate) fn run(&self) -> Outcome {
         let Some(directory) = &self.durable else { return self.discard() };
         let mode = match self.mode {
             Mode::Reused => WriteMode::Reused,

@@ -18,7 +18,7 @@ use crate::{
 /// through client settings, run code as its user. Traffic is not encrypted, so use workers only on
 /// a trusted host or network.
 #[derive(Debug, Args)]
-pub struct Worker {
+pub(crate) struct Worker {
     /// Address to listen on
     #[arg(long, value_name = "HOST:PORT", default_value = "127.0.0.1:9190")]
     listen: String,
@@ -33,7 +33,7 @@ pub struct Worker {
 
 /// What a runner and its workers know each other by.
 #[derive(Debug, Args)]
-pub struct Secret {
+pub(crate) struct Secret {
     /// File with the shared secret of the benchmark and its workers, as one line of text
     #[arg(long, value_name = "FILE")]
     secret_file: Option<PathBuf>,
@@ -41,7 +41,7 @@ pub struct Secret {
 
 impl Secret {
     /// Empty where none is given.
-    pub fn read(&self) -> Outcome<String> {
+    pub(crate) fn read(&self) -> Outcome<String> {
         let Some(path) = &self.secret_file else { return Ok(String::new()) };
         // Like a properties file, it may be empty or hold bytes that are not UTF-8.
         let text = text::read(path, FileKind::Properties);
@@ -51,7 +51,7 @@ impl Secret {
 
 impl Worker {
     /// Works until a signal ends the process.
-    pub fn run(&self) -> Outcome {
+    pub(crate) fn run(&self) -> Outcome {
         let secret = self.secret.read()?;
         if secret.is_empty() && !self.stdio {
             return Err(Failure::line(

@@ -31,7 +31,7 @@ use crate::{
 /// The command waits for the moves. If it is interrupted they go on, and running it again resumes
 /// the wait. `millrace cluster reassign --cancel` takes back those between brokers.
 #[derive(Debug, Args)]
-pub struct Balance {
+pub(crate) struct Balance {
     /// Only these topics, comma-separated
     #[arg(long, value_delimiter = ',')]
     topic: Vec<String>,
@@ -60,7 +60,7 @@ enum Measure {
 type Shift = (i32, [u64; 2]);
 
 impl Balance {
-    pub fn run(self) -> Outcome {
+    pub(crate) fn run(self) -> Outcome {
         let mut admin = self.moving.administration.connect()?;
         let layout = self.begin(&mut admin)?;
         let disks = layout.disks(&mut admin)?;
@@ -248,7 +248,7 @@ fn shift_json(&(id, [before, after]): &Shift) -> Json {
 
 /// Makes the first replica lead where it can, among the partitions that `includes` accepts. Returns
 /// how many leaders have moved.
-pub fn elect_preferred(
+pub(crate) fn elect_preferred(
     admin: &mut Admin,
     layout: &Layout,
     includes: impl Fn(&Partition) -> bool,

@@ -17,7 +17,7 @@ use crate::{
 };
 
 /// A plan from measured rates.
-pub struct LoadPlan {
+pub(crate) struct LoadPlan {
     rates: Rates,
     wanted: Assignment,
     /// The shares of the work that each broker and its busiest shard have, now and as planned.
@@ -26,7 +26,7 @@ pub struct LoadPlan {
 
 impl LoadPlan {
     /// Plans for the `chosen` partitions, starting from `assignment`.
-    pub fn new(
+    pub(crate) fn new(
         layout: &Layout,
         loads: &ShardLoads,
         rooms: &Rooms,
@@ -56,16 +56,16 @@ impl LoadPlan {
         Ok(Self { rates, wanted, shares })
     }
 
-    pub fn wanted(&self) -> &Assignment {
+    pub(crate) fn wanted(&self) -> &Assignment {
         &self.wanted
     }
 
     /// The bytes per second that each partition is written.
-    pub fn write_rates(&self) -> Weights {
+    pub(crate) fn write_rates(&self) -> Weights {
         self.rates.iter().map(|(id, rate)| (id.clone(), rate.bytes_in)).collect()
     }
 
-    pub fn print(&self) -> Outcome {
+    pub(crate) fn print(&self) -> Outcome {
         let mut output = Output::new();
         let columns = ["BROKER", "LOAD", "PLANNED-LOAD", "BUSIEST-SHARD", "PLANNED-BUSIEST-SHARD"];
         let mut table = Table::new(&columns.map(|it| (it, 0)));
@@ -86,7 +86,7 @@ impl LoadPlan {
         output.flush()
     }
 
-    pub fn json(&self) -> Json {
+    pub(crate) fn json(&self) -> Json {
         let of = |(id, [before, after]): &(i32, [[f64; 2]; 2])| {
             Json::Object(vec![
                 ("id", (*id).into()),

@@ -17,7 +17,7 @@ use super::{
 const TOLERANCE_DIVISOR: u128 = 20;
 
 /// The bytes of each broker that has replicas.
-pub fn loads(assignment: &Assignment, weights: &Weights) -> BTreeMap<i32, u128> {
+pub(crate) fn loads(assignment: &Assignment, weights: &Weights) -> BTreeMap<i32, u128> {
     let mut loads = BTreeMap::new();
     for (id, replicas) in assignment {
         let bytes = u128::from(*weights.get(id).unwrap_or(&0));
@@ -37,7 +37,7 @@ enum Stage {
 }
 
 /// See the module.
-pub struct BytePlanner<'a> {
+pub(crate) struct BytePlanner<'a> {
     /// The rack of each broker that may get replicas.
     usable: &'a BTreeMap<i32, Option<String>>,
     weights: &'a Weights,
@@ -49,7 +49,7 @@ pub struct BytePlanner<'a> {
 
 impl<'a> BytePlanner<'a> {
     /// `assignment` has all partitions, since those that stay count towards the load too.
-    pub fn new(
+    pub(crate) fn new(
         usable: &'a BTreeMap<i32, Option<String>>,
         weights: &'a Weights,
         assignment: Assignment,
@@ -60,12 +60,12 @@ impl<'a> BytePlanner<'a> {
     }
 
     /// Lets replicas move only to brokers that have room for them.
-    pub fn within(self, rooms: &Rooms) -> Self {
+    pub(crate) fn within(self, rooms: &Rooms) -> Self {
         Self { rooms: rooms.after(&self.assignment), ..self }
     }
 
     /// Moves replicas of these partitions. `present` is where the replicas are now.
-    pub fn balance(mut self, partitions: &[Partition], present: &Assignment) -> Assignment {
+    pub(crate) fn balance(mut self, partitions: &[Partition], present: &Assignment) -> Assignment {
         let mut largest_first: Vec<_> = partitions.iter().collect();
         largest_first.lean_sort_by_key(|id| Reverse(self.weights.get(*id)));
         for stage in [Stage::Planned, Stage::TowardsMean, Stage::Any] {

@@ -24,7 +24,7 @@ use crate::{
 /// unregisters it. If the command is interrupted the moves continue, and running it again resumes
 /// it.
 #[derive(Debug, Args)]
-pub struct Decommission {
+pub(crate) struct Decommission {
     /// The node ID of the broker
     #[arg(long, value_name = "ID")]
     broker: i32,
@@ -39,7 +39,7 @@ pub struct Decommission {
 }
 
 impl Decommission {
-    pub fn run(self) -> Outcome {
+    pub(crate) fn run(self) -> Outcome {
         let (mut admin, id) = (self.moving.administration.connect()?, self.broker);
         if self.undo {
             for setting in [DECOMMISSIONED_BROKERS, REMOVED_VOTERS] {

@@ -30,7 +30,7 @@ fn is_done(dirs: &[LogDir], it: &DiskMove) -> bool {
 }
 
 /// See the module.
-pub struct DiskPlan {
+pub(crate) struct DiskPlan {
     /// The moves of each broker, with the broker ID to ask for each.
     moves: BTreeMap<i32, Vec<(DiskMove, i32)>>,
     /// The brokers with a disk that has no room for some replica.
@@ -39,7 +39,7 @@ pub struct DiskPlan {
 
 impl DiskPlan {
     /// Replicas that `wanted` takes off their broker do not count.
-    pub fn read(
+    pub(crate) fn read(
         admin: &mut Admin,
         (layout, wanted): (&Layout, &Assignment),
         measure: DiskMeasure<'_>,
@@ -67,7 +67,7 @@ impl DiskPlan {
         self.moves.iter().flat_map(|(broker, moves)| moves.iter().map(|it| (*broker, &it.0)))
     }
 
-    pub fn json(&self) -> Json {
+    pub(crate) fn json(&self) -> Json {
         let of = |(broker, it): (i32, &DiskMove)| {
             Json::Object(vec![
                 ("topic", (&*it.id.0).into()),
@@ -82,7 +82,7 @@ impl DiskPlan {
     }
 
     /// Prints a summary, and with `in_full` every move. An empty plan prints nothing.
-    pub fn print(&self, in_full: bool) -> Outcome {
+    pub(crate) fn print(&self, in_full: bool) -> Outcome {
         let (mut output, count) = (Output::new(), self.moves().count());
         if count > 0 && in_full {
             let mut table =
@@ -104,7 +104,12 @@ impl DiskPlan {
     }
 
     /// Starts the moves, and waits until they and all earlier ones have ended.
-    pub fn carry_out(&self, admin: &mut Admin, layout: &Layout, rate: Option<usize>) -> Outcome {
+    pub(crate) fn carry_out(
+        &self,
+        admin: &mut Admin,
+        layout: &Layout,
+        rate: Option<usize>,
+    ) -> Outcome {
         rate.map_or(Ok(()), |rate| throttle::set_for_log_dirs(admin, layout, rate))?;
         let outcome = self.start(admin).and_then(|()| self.follow(admin, layout));
         outcome.and(rate.map_or(Ok(()), |_| throttle::clear_for_log_dirs(admin, layout)))

@@ -24,7 +24,7 @@ const BUSY_RATE: f64 = 1e6;
 
 /// What is evened out.
 #[derive(Clone, Copy)]
-pub enum DiskMeasure<'a> {
+pub(crate) enum DiskMeasure<'a> {
     /// The replicas of each topic, and then all.
     Replicas,
     /// The share of its space that each disk has used.
@@ -35,7 +35,7 @@ pub enum DiskMeasure<'a> {
 
 /// One replica that changes its log directory.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct DiskMove {
+pub(crate) struct DiskMove {
     pub id: Partition,
     pub from: String,
     pub to: String,
@@ -64,7 +64,7 @@ struct Replica<'a> {
 
 /// The moves of the replicas that `is_movable` accepts. Failed directories take no part, and a
 /// replica that is being moved counts at its destination.
-pub fn plan(
+pub(crate) fn plan(
     dirs: &[LogDir],
     measure: DiskMeasure<'_>,
     is_movable: impl Fn(&Partition) -> bool,
@@ -93,7 +93,7 @@ pub fn plan(
 }
 
 /// Whether a disk would have no room for one more of the movable replicas, after `moves`.
-pub fn lacks_room(
+pub(crate) fn lacks_room(
     dirs: &[LogDir],
     moves: &[DiskMove],
     is_movable: impl Fn(&Partition) -> bool,

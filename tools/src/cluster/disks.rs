@@ -8,14 +8,14 @@ use millrace_net::client::admin::{Admin, LogDir};
 use crate::failure::Outcome;
 
 /// The log directories of a broker. With per-core listeners, each of its IDs has a part of them.
-pub struct Disks {
+pub(crate) struct Disks {
     pub dirs: Vec<LogDir>,
     /// The broker ID that has named each replica.
     pub listed_as: BTreeMap<(Arc<str>, i32), i32>,
 }
 
 impl Disks {
-    pub fn read(admin: &mut Admin, ids: &[i32]) -> Outcome<Self> {
+    pub(crate) fn read(admin: &mut Admin, ids: &[i32]) -> Outcome<Self> {
         let (mut dirs, mut listed_as) = (Vec::<LogDir>::new(), BTreeMap::new());
         for id in ids {
             for mut dir in admin.log_dirs(*id)? {
@@ -35,13 +35,13 @@ impl Disks {
     }
 
     /// Whether a replica is moving between them.
-    pub fn has_copies(&self) -> bool {
+    pub(crate) fn has_copies(&self) -> bool {
         self.dirs.iter().flat_map(|it| &it.logs).any(|it| it.is_future)
     }
 }
 
 /// `None` if the broker does not report it.
-pub fn space_of(dir: &LogDir) -> Option<Space> {
+pub(crate) fn space_of(dir: &LogDir) -> Option<Space> {
     let bytes = |reported: Option<i64>| u64::try_from(reported?).ok();
     Some(Space { total_bytes: bytes(dir.total_bytes)?, usable_bytes: bytes(dir.usable_bytes)? })
 }
@@ -49,7 +49,7 @@ pub fn space_of(dir: &LogDir) -> Option<Space> {
 /// The bytes that a plan may bring to a disk. Of what the broker allows copies to use, they leave a
 /// tenth of the disk free, and a fuller disk takes only a small share. Both leave twice as much as
 /// the broker demands, because partitions grow during their copy.
-pub fn room_bytes(dir: &LogDir) -> u64 {
+pub(crate) fn room_bytes(dir: &LogDir) -> u64 {
     match space_of(dir) {
         _ if dir.failure.is_some() || dir.is_cordoned => 0,
         Some(space) => {
@@ -61,6 +61,6 @@ pub fn room_bytes(dir: &LogDir) -> u64 {
 }
 
 /// The room that a replica with `bytes` needs. An empty one needs some for its first record.
-pub fn needed_bytes(bytes: u64) -> u64 {
+pub(crate) fn needed_bytes(bytes: u64) -> u64 {
     bytes.saturating_add(PREALLOCATE_STEP_MIN_BYTES)
 }

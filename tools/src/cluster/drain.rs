@@ -18,7 +18,7 @@ use crate::{bootstrap::Administration, failure::Outcome, json::Json, output::Out
 /// The broker keeps its replicas and its vote. It still leads partitions that have no other in-sync
 /// replica, and the command lists those.
 #[derive(Debug, Args)]
-pub struct Drain {
+pub(crate) struct Drain {
     /// The node ID of the broker
     #[arg(long, value_name = "ID")]
     broker: i32,
@@ -36,7 +36,7 @@ pub struct Drain {
 }
 
 impl Drain {
-    pub fn run(self) -> Outcome {
+    pub(crate) fn run(self) -> Outcome {
         let (mut admin, id) = (self.administration.connect()?, self.broker);
         let mut layout = Layout::read(&mut admin)?;
         layout.node(id)?;

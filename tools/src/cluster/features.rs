@@ -9,7 +9,7 @@ use super::{Query, of_broker};
 use crate::{failure::Outcome, gaps::Gaps, json::Json, online, output::Output};
 
 /// Prints the features, of which all brokers know the same levels.
-pub fn features(query: &Query) -> Outcome {
+pub(crate) fn features(query: &Query) -> Outcome {
     let (nodes, gaps) = ask(query)?;
     // Only JSON has an entry for each broker.
     if query.json {
@@ -24,7 +24,7 @@ pub fn features(query: &Query) -> Outcome {
 }
 
 /// Prints the requests of each broker.
-pub fn api_versions(query: &Query) -> Outcome {
+pub(crate) fn api_versions(query: &Query) -> Outcome {
     let (nodes, gaps) = ask(query)?;
     gaps.finish(match query.json {
         true => print_json(&nodes, "apis", |node| node.apis.iter().map(api).collect()),

@@ -12,7 +12,7 @@ use crate::{
 ///
 /// Until then, each node can return to the previous release. Every node must be running.
 #[derive(Debug, Args)]
-pub struct FinalizeUpgrade {
+pub(crate) struct FinalizeUpgrade {
     #[command(flatten)]
     administration: Administration,
     /// Only check that every node supports the new level

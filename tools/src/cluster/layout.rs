@@ -23,20 +23,20 @@ use super::disks::Disks;
 use crate::failure::{Failure, Outcome};
 
 /// How often a command that waits reads the cluster again.
-pub const POLL: Duration = Duration::from_millis(200);
+pub(crate) const POLL: Duration = Duration::from_millis(200);
 
 /// The most topics without metadata that are asked for by name.
 const HIDDEN_READ_MAX: usize = 200;
 
 /// A topic and the index of a partition.
-pub type Partition = (Arc<str>, i32);
+pub(crate) type Partition = (Arc<str>, i32);
 
 /// The replicas of each partition, the preferred leader first.
-pub type Assignment = BTreeMap<Partition, Vec<i32>>;
+pub(crate) type Assignment = BTreeMap<Partition, Vec<i32>>;
 
 /// A registered broker.
 #[derive(Clone, Debug)]
-pub struct Node {
+pub(crate) struct Node {
     pub broker: Broker,
     pub is_online: bool,
     pub is_drained: bool,
@@ -47,7 +47,7 @@ pub struct Node {
 
 /// See the module.
 #[derive(Debug)]
-pub struct Layout {
+pub(crate) struct Layout {
     pub cluster_id: String,
     pub nodes: BTreeMap<i32, Node>,
     pub partitions: BTreeMap<Partition, PartitionInfo>,
@@ -57,21 +57,25 @@ pub struct Layout {
 
 impl Layout {
     /// Fails unless the partitions of all listed topics are known.
-    pub fn read(admin: &mut Admin) -> Outcome<Self> {
+    pub(crate) fn read(admin: &mut Admin) -> Outcome<Self> {
         let layout = Self::read_brokers(admin)?;
         let (metadata, moving) = admin.placement()?;
         Ok(layout.with_partitions(moving, metadata))
     }
 
     /// The brokers, without partitions.
-    pub fn read_brokers(admin: &mut Admin) -> Outcome<Self> {
+    pub(crate) fn read_brokers(admin: &mut Admin) -> Outcome<Self> {
         let (cluster, fenced) = (admin.describe_cluster()?, admin.fenced_brokers()?);
         let settings = admin.describe_configs(&Resource::AllBrokers, None)?;
         Ok(Self::new(cluster, fenced, &settings))
     }
 
     /// The brokers, without partitions. `settings` are the cluster-wide defaults.
-    pub fn new(cluster: ClusterDescription, fenced: Vec<Broker>, settings: &[ConfigEntry]) -> Self {
+    pub(crate) fn new(
+        cluster: ClusterDescription,
+        fenced: Vec<Broker>,
+        settings: &[ConfigEntry],
+    ) -> Self {
         let is_listed = |name: &str, id: i32| {
             let value = settings.iter().find(|it| it.name == name).and_then(|it| it.value.as_ref());
             value.is_some_and(|ids| ids.split(',').any(|it| it.trim().parse() == Ok(id)))
@@ -95,7 +99,7 @@ impl Layout {
         Self { cluster_id: cluster.cluster_id, nodes, partitions, topic_ids, moving }
     }
 
-    pub fn with_partitions(mut self, moving: Reassignments, metadata: Cluster) -> Self {
+    pub(crate) fn with_partitions(mut self, moving: Reassignments, metadata: Cluster) -> Self {
         for (partition, mut it) in moving {
             for ids in [&mut it.replicas, &mut it.adding, &mut it.removing] {
                 *ids = self.nodes_of(ids);
@@ -120,7 +124,7 @@ impl Layout {
     }
 
     /// Reads the cluster until `holds` accepts it. After `limit`, the error says `what` is missing.
-    pub fn wait_until(
+    pub(crate) fn wait_until(
         admin: &mut Admin,
         (limit, what): (Duration, &str),
         holds: impl Fn(&Self) -> bool,
@@ -144,30 +148,30 @@ impl Layout {
     }
 
     /// The nodes that clients know by these broker IDs.
-    pub fn nodes_of(&self, ids: &[i32]) -> Vec<i32> {
+    pub(crate) fn nodes_of(&self, ids: &[i32]) -> Vec<i32> {
         ids.iter().map(|id| self.node_of(*id)).collect()
     }
 
     /// The broker that an operator has named.
-    pub fn node(&self, id: i32) -> Outcome<&Node> {
+    pub(crate) fn node(&self, id: i32) -> Outcome<&Node> {
         self.nodes.get(&id).ok_or_else(|| {
             let known = list(self.nodes.keys());
             Failure::line(format!("broker {id} does not exist; the broker IDs are {known}"))
         })
     }
 
-    pub fn is_online(&self, id: i32) -> bool {
+    pub(crate) fn is_online(&self, id: i32) -> bool {
         self.nodes.get(&id).is_some_and(|node| node.is_online)
     }
 
     /// The racks of the brokers that can take new replicas.
-    pub fn usable(&self) -> BTreeMap<i32, Option<String>> {
+    pub(crate) fn usable(&self) -> BTreeMap<i32, Option<String>> {
         let usable = self.nodes.iter().filter(|(_, it)| it.is_online && !it.is_decommissioned);
         usable.map(|(id, node)| (*id, node.broker.rack.clone())).collect_map()
     }
 
     /// The replicas that each partition has once its reassignment, if any, has ended.
-    pub fn assignment(&self) -> Assignment {
+    pub(crate) fn assignment(&self) -> Assignment {
         let of = |(partition, info): (&Partition, &PartitionInfo)| {
             let mut replicas = info.replicas.clone();
             if let Some(moving) = self.moving.get(partition) {
@@ -179,7 +183,7 @@ impl Layout {
     }
 
     /// Fails for a topic that the cluster does not have.
-    pub fn check_topics(&self, topics: &[String]) -> Outcome {
+    pub(crate) fn check_topics(&self, topics: &[String]) -> Outcome {
         let known: BTreeSet<&str> = self.partitions.keys().map(|(topic, _)| &**topic).collect();
         match topics.iter().find(|topic| !known.contains(topic.as_str())) {
             Some(topic) => Err(Failure::line(format!("topic {topic} does not exist"))),
@@ -188,7 +192,7 @@ impl Layout {
     }
 
     /// The refusal for a topic in `dirs` that the metadata hides from this user.
-    pub fn hidden_topic<'a>(
+    pub(crate) fn hidden_topic<'a>(
         &self,
         admin: &mut Admin,
         dirs: impl Iterator<Item = &'a LogDir>,
@@ -205,32 +209,32 @@ impl Layout {
     }
 
     /// Fails if a plan for all topics would leave out one on `disks`.
-    pub fn check_visible(&self, admin: &mut Admin, disks: &BTreeMap<i32, Disks>) -> Outcome {
+    pub(crate) fn check_visible(&self, admin: &mut Admin, disks: &BTreeMap<i32, Disks>) -> Outcome {
         let hidden = self.hidden_topic(admin, disks.values().flat_map(|it| &it.dirs));
         let advice = "its replicas would not move, so give this user Describe on all topics";
         hidden.map_or(Ok(()), |error| Err(Failure::line(format!("{error}; {advice}"))))
     }
 
     /// The log directories of the online brokers.
-    pub fn disks(&self, admin: &mut Admin) -> Outcome<BTreeMap<i32, Disks>> {
+    pub(crate) fn disks(&self, admin: &mut Admin) -> Outcome<BTreeMap<i32, Disks>> {
         let online = self.nodes.iter().filter(|(_, node)| node.is_online);
         online.map(|(id, node)| Ok((*id, Disks::read(admin, &node.listed_as)?))).collect()
     }
 
     /// The bytes of each replica on the online brokers.
-    pub fn sizes(&self, admin: &mut Admin) -> Outcome<Sizes> {
+    pub(crate) fn sizes(&self, admin: &mut Admin) -> Outcome<Sizes> {
         Ok(sizes_on(&self.disks(admin)?))
     }
 }
 
 /// Bytes by partition and broker.
-pub type Sizes = BTreeMap<(Partition, i32), u64>;
+pub(crate) type Sizes = BTreeMap<(Partition, i32), u64>;
 
 /// The bytes of one replica of each partition.
-pub type Weights = BTreeMap<Partition, u64>;
+pub(crate) type Weights = BTreeMap<Partition, u64>;
 
 /// The bytes of each replica on these disks.
-pub fn sizes_on(disks: &BTreeMap<i32, Disks>) -> Sizes {
+pub(crate) fn sizes_on(disks: &BTreeMap<i32, Disks>) -> Sizes {
     let mut sizes = Sizes::new();
     for (id, disks) in disks {
         let logs = disks.dirs.iter().flat_map(|dir| &dir.logs).filter(|log| !log.is_future);
@@ -242,7 +246,7 @@ pub fn sizes_on(disks: &BTreeMap<i32, Disks>) -> Sizes {
 }
 
 /// A replica that is catching up grows to the size of the largest one.
-pub fn weights(sizes: &Sizes) -> Weights {
+pub(crate) fn weights(sizes: &Sizes) -> Weights {
     let mut weights = Weights::new();
     for ((id, _), bytes) in sizes {
         let weight = weights.entry(id.clone()).or_default();
@@ -252,23 +256,23 @@ pub fn weights(sizes: &Sizes) -> Weights {
 }
 
 /// Adds a broker to one of the cluster's lists of node IDs, or removes it.
-pub fn set_listed(admin: &mut Admin, setting: &str, id: i32, is_listed: bool) -> Outcome {
+pub(crate) fn set_listed(admin: &mut Admin, setting: &str, id: i32, is_listed: bool) -> Outcome {
     let change = if is_listed { AlterOp::Append } else { AlterOp::Subtract };
     Ok(admin.alter_configs(&Resource::AllBrokers, &[change(setting.into(), id.to_string())])?)
 }
 
 /// Comma-separated, as Kafka's tools print lists.
-pub fn list<T: ToString>(items: impl IntoIterator<Item = T>) -> String {
+pub(crate) fn list<T: ToString>(items: impl IntoIterator<Item = T>) -> String {
     items.into_iter().map(|item| item.to_string()).collect::<Vec<_>>().join(",")
 }
 
 /// `orders-0`.
-pub fn name((topic, index): &Partition) -> String {
+pub(crate) fn name((topic, index): &Partition) -> String {
     format!("{topic}-{index}")
 }
 
 /// The first few partitions for a message, and how many more there are.
-pub fn some_names(partitions: &[&Partition]) -> String {
+pub(crate) fn some_names(partitions: &[&Partition]) -> String {
     let shown = partitions.iter().take(3).map(|it| name(it)).collect::<Vec<_>>().join(", ");
     match partitions.len().saturating_sub(3) {
         0 => shown,
@@ -277,6 +281,6 @@ pub fn some_names(partitions: &[&Partition]) -> String {
 }
 
 /// `1 partition` or `2 partitions`.
-pub fn counted(count: usize, noun: &str) -> String {
+pub(crate) fn counted(count: usize, noun: &str) -> String {
     format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
 }

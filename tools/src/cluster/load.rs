@@ -24,7 +24,7 @@ use crate::{
 /// (REQUESTS/S) and for its partitions (WRITTEN/S and READ/S), which other shards' clients use too.
 /// An operation of a partition is an appended batch or a read.
 #[derive(Debug, Args)]
-pub struct Load {
+pub(crate) struct Load {
     #[command(flatten)]
     administration: Administration,
     /// Only these brokers, as comma-separated node IDs
@@ -62,7 +62,7 @@ impl Shard<'_> {
 }
 
 impl Load {
-    pub fn run(self) -> Outcome {
+    pub(crate) fn run(self) -> Outcome {
         let mut admin = self.administration.connect()?;
         let mut layout = Layout::read(&mut admin)?;
         layout.check_topics(&self.topic)?;
@@ -112,7 +112,7 @@ impl Load {
 }
 
 /// The message for brokers that have no shards to describe.
-pub fn unreported(brokers: &[i32]) -> String {
+pub(crate) fn unreported(brokers: &[i32]) -> String {
     format!("broker {} reports no load; that needs Millrace 0.7.0 or newer", list(brokers))
 }
 

@@ -23,16 +23,16 @@ const COPY_TOLERANCE: f64 = 0.25;
 const BUSY: Work = Work::new(0, 1_000_000, 0);
 
 /// The work of each partition at its leader, per second.
-pub type Rates = BTreeMap<Partition, Work>;
+pub(crate) type Rates = BTreeMap<Partition, Work>;
 
 /// A broker that may get replicas.
-pub struct Candidate {
+pub(crate) struct Candidate {
     pub rack: Option<String>,
     pub may_lead: bool,
 }
 
 /// See the module.
-pub struct LoadPlanner<'a> {
+pub(crate) struct LoadPlanner<'a> {
     brokers: &'a BTreeMap<i32, Candidate>,
     shards: &'a ShardMap,
     rates: &'a Rates,
@@ -44,7 +44,7 @@ pub struct LoadPlanner<'a> {
 
 impl<'a> LoadPlanner<'a> {
     /// `assignment` has all partitions, each with its leader first.
-    pub fn new(
+    pub(crate) fn new(
         brokers: &'a BTreeMap<i32, Candidate>,
         shards: &'a ShardMap,
         rates: &'a Rates,
@@ -67,23 +67,23 @@ impl<'a> LoadPlanner<'a> {
     }
 
     /// Lets replicas move only to brokers that have room for them.
-    pub fn within(self, rooms: &Rooms) -> Self {
+    pub(crate) fn within(self, rooms: &Rooms) -> Self {
         Self { rooms: rooms.after(&self.assignment), ..self }
     }
 
-    pub fn assignment(&self) -> &Assignment {
+    pub(crate) fn assignment(&self) -> &Assignment {
         &self.assignment
     }
 
     /// The shares of the cluster's work that `broker` and its busiest shard have.
-    pub fn shares(&self, broker: i32) -> [f64; 2] {
+    pub(crate) fn shares(&self, broker: i32) -> [f64; 2] {
         let all: f64 = self.loads.iter().filter(|it| it.0.1.is_none()).map(|it| it.1).sum();
         let shards = (0..self.shards.count(broker)).map(|it| self.load(broker, Some(it)));
         [self.load(broker, None), shards.fold(0.0, f64::max)].map(|it| it / all.max(1.0))
     }
 
     /// Changes the leaders of these partitions, and moves replicas if that is not enough.
-    pub fn balance(&mut self, partitions: &[Partition]) {
+    pub(crate) fn balance(&mut self, partitions: &[Partition]) {
         let cost = |id: &Partition| self.rates.get(id).map_or(0, |it| it.cost_ns());
         let mut working: Vec<_> = partitions.iter().filter(|id| cost(id) > 0).collect();
         working.lean_sort_by_key(|id| Reverse(cost(id)));

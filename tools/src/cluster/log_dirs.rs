@@ -17,7 +17,7 @@ use crate::{
 
 /// Print each broker's log directories, with their size and free space
 #[derive(Debug, Args)]
-pub struct LogDirs {
+pub(crate) struct LogDirs {
     #[command(flatten)]
     administration: Administration,
     /// Only these brokers, as comma-separated node IDs
@@ -42,7 +42,7 @@ type OfBroker = (i32, Vec<LogDir>);
 
 impl LogDirs {
     /// Runs the command.
-    pub fn run(mut self) -> Outcome {
+    pub(crate) fn run(mut self) -> Outcome {
         // Scripts give an empty list for all.
         self.topic.retain(|topic| !topic.is_empty());
         let mut admin = self.administration.connect()?;

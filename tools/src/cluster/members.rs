@@ -13,7 +13,7 @@ use crate::{
 };
 
 #[derive(Debug, Args)]
-pub struct AddVoter {
+pub(crate) struct AddVoter {
     /// The node ID [default: node.id in --command-config, which may be a server.properties]
     #[arg(long, value_name = "ID", required_unless_present = "command_config")]
     node: Option<i32>,
@@ -27,7 +27,7 @@ pub struct AddVoter {
 }
 
 #[derive(Debug, Args)]
-pub struct RemoveVoter {
+pub(crate) struct RemoveVoter {
     /// The node ID
     #[arg(long, value_name = "ID")]
     node: i32,
@@ -44,7 +44,7 @@ pub struct RemoveVoter {
 }
 
 #[derive(Debug, Args)]
-pub struct Unregister {
+pub(crate) struct Unregister {
     /// The node ID of the broker
     #[arg(long, value_name = "ID")]
     broker: i32,
@@ -59,7 +59,7 @@ fn print(text: &str) -> Outcome {
 }
 
 impl AddVoter {
-    pub fn run(self) -> Outcome {
+    pub(crate) fn run(self) -> Outcome {
         self.brokers_only.check()?;
         let given = settings::listed("--command-config", self.administration.command_config())?;
         let given =
@@ -83,7 +83,7 @@ impl AddVoter {
 }
 
 impl RemoveVoter {
-    pub fn run(self) -> Outcome {
+    pub(crate) fn run(self) -> Outcome {
         self.brokers_only.check()?;
         let (mut admin, id) = (self.administration.connect()?, self.node);
         let quorum = admin.describe_quorum()?;
@@ -107,7 +107,7 @@ impl RemoveVoter {
 }
 
 impl Unregister {
-    pub fn run(self) -> Outcome {
+    pub(crate) fn run(self) -> Outcome {
         self.administration.connect()?.unregister_broker(self.broker)?;
         print(&format!("Broker {} is no longer registered.", self.broker))
     }

@@ -33,7 +33,7 @@ mod shard_map;
 mod status;
 mod throttle;
 
-pub use self::layout::counted;
+pub(crate) use self::layout::counted;
 use clap::{Args, Subcommand};
 use millrace_net::client::cluster::Broker;
 
@@ -43,7 +43,7 @@ use crate::{
 
 /// What to do with the cluster.
 #[derive(Debug, Subcommand)]
-pub enum Cluster {
+pub(crate) enum Cluster {
     /// Print the nodes, the health of the partitions and the progress of reassignments
     Status(Query),
     Health(health::Health),
@@ -78,7 +78,7 @@ pub enum Cluster {
 
 /// The flags of the subcommands that only connect and print.
 #[derive(Debug, Args)]
-pub struct Query {
+pub(crate) struct Query {
     #[command(flatten)]
     administration: Administration,
     /// Print JSON
@@ -88,7 +88,7 @@ pub struct Query {
 
 impl Cluster {
     /// Runs the command.
-    pub fn run(self) -> Outcome {
+    pub(crate) fn run(self) -> Outcome {
         match self {
             Self::Status(query) => status::run(&query),
             Self::Health(command) => command.run(),

@@ -37,7 +37,7 @@ const GROWING_TOPICS: [&str; 3] = [OFFSETS_TOPIC, TRANSACTION_STATE_TOPIC, SCHEM
 
 /// The flags of the commands that move replicas.
 #[derive(Debug, Args)]
-pub struct Moving {
+pub(crate) struct Moving {
     #[command(flatten)]
     pub administration: Administration,
     /// Limit what each broker sends and receives for the moves, in bytes per second, such as 50MiB
@@ -52,14 +52,14 @@ pub struct Moving {
 }
 
 /// A throttle. At 0 nothing would ever be copied.
-pub fn rate(text: &str) -> Result<usize, String> {
+pub(crate) fn rate(text: &str) -> Result<usize, String> {
     let rate = quantity::bytes(text.trim_end_matches("/s"))?;
     if rate == 0 { Err("expected a rate above 0".to_owned()) } else { Ok(rate) }
 }
 
 /// The partitions whose replicas change.
 #[derive(Default)]
-pub struct Plan {
+pub(crate) struct Plan {
     /// The present replicas, the new ones, and the bytes to copy.
     moves: Vec<(Partition, Vec<i32>, Vec<i32>, u64)>,
 }
@@ -67,7 +67,7 @@ pub struct Plan {
 impl Plan {
     /// What differs between the cluster and `wanted`. It is refused if a partition has no replica
     /// to copy from, or would keep none that is online.
-    pub fn new(layout: &Layout, sizes: &Sizes, wanted: &Assignment) -> Outcome<Self> {
+    pub(crate) fn new(layout: &Layout, sizes: &Sizes, wanted: &Assignment) -> Outcome<Self> {
         let (mut moves, mut leaderless, mut stranded) = (Vec::new(), Vec::new(), Vec::new());
         let present = layout.assignment();
         for (id, from) in &present {
@@ -88,15 +88,15 @@ impl Plan {
         Ok(Self { moves })
     }
 
-    pub fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.moves.is_empty()
     }
 
-    pub fn targets(&self) -> Assignment {
+    pub(crate) fn targets(&self) -> Assignment {
         self.moves.iter().map(|(id, _, to, _)| (id.clone(), to.clone())).collect_map()
     }
 
-    pub fn json(&self) -> Json {
+    pub(crate) fn json(&self) -> Json {
         let of = |(id, from, to, bytes): &(Partition, Vec<i32>, Vec<i32>, u64)| {
             Json::Object(vec![
                 ("topic", (&*id.0).into()),
@@ -110,7 +110,7 @@ impl Plan {
     }
 
     /// Prints a summary, and with `in_full` every move.
-    pub fn print(&self, in_full: bool) -> Outcome {
+    pub(crate) fn print(&self, in_full: bool) -> Outcome {
         let mut output = Output::new();
         if in_full && !self.is_empty() {
             let mut table = Table::new(&["PARTITION", "FROM", "TO", "TO-COPY"].map(|it| (it, 0)));
@@ -134,7 +134,7 @@ impl Plan {
 /// Starts moving the partitions, unless their replicas have changed since `layout`, on which the
 /// plan is based. The controller keeps the number of replicas unless the plan changes it. The error
 /// names the partitions that were refused.
-pub fn start(admin: &mut Admin, layout: &Layout, targets: &Assignment) -> Outcome {
+pub(crate) fn start(admin: &mut Admin, layout: &Layout, targets: &Assignment) -> Outcome {
     if targets.is_empty() {
         return Ok(());
     }
@@ -162,7 +162,7 @@ pub fn start(admin: &mut Admin, layout: &Layout, targets: &Assignment) -> Outcom
 }
 
 /// The bytes that the new replicas of a partition have, and the bytes that they need.
-pub fn progress(layout: &Layout, sizes: &Sizes, id: &Partition) -> (u64, u64) {
+pub(crate) fn progress(layout: &Layout, sizes: &Sizes, id: &Partition) -> (u64, u64) {
     let size = |broker: &i32| *sizes.get(&(id.clone(), *broker)).unwrap_or(&0);
     let needed = layout.partitions.get(id).map_or(0, |info| size(&info.leader));
     let adding = layout.moving.get(id).map(|it| &it.adding[..]).unwrap_or_default();
@@ -172,7 +172,12 @@ pub fn progress(layout: &Layout, sizes: &Sizes, id: &Partition) -> (u64, u64) {
 impl Moving {
     /// Starts the plan, and waits until it and all earlier reassignments have ended. Fails if one
     /// of them was cancelled.
-    pub fn carry_out(&self, admin: &mut Admin, layout: &Layout, plan: &Plan) -> Outcome<Layout> {
+    pub(crate) fn carry_out(
+        &self,
+        admin: &mut Admin,
+        layout: &Layout,
+        plan: &Plan,
+    ) -> Outcome<Layout> {
         let targets = plan.targets();
         if let Some(rate) = self.throttle {
             throttle::set(admin, layout, &targets, rate)?;

@@ -13,7 +13,7 @@ use super::{
 
 /// Moves one paused copy of each broker to a disk that has room for all of it. Returns the brokers
 /// on which copies wait and none can move.
-pub fn redirect(
+pub(crate) fn redirect(
     admin: &mut Admin,
     layout: &Layout,
     disks: &BTreeMap<i32, Disks>,

@@ -17,7 +17,7 @@ const ANY: &str = "any";
 
 /// What a reassignment file asks for.
 #[derive(Debug, Default, PartialEq)]
-pub struct PlanFile {
+pub(crate) struct PlanFile {
     pub assignment: Assignment,
     /// The replicas that are to be in a certain log directory: partition, broker and path.
     pub directories: Vec<(Partition, i32, String)>,
@@ -34,7 +34,7 @@ fn read<T>(flag: &str, path: &Path, parse: fn(&Value) -> Result<T, String>) -> O
 }
 
 /// The topics of a `--topics-to-move-json-file`.
-pub fn read_topics(path: &Path) -> Outcome<Vec<String>> {
+pub(crate) fn read_topics(path: &Path) -> Outcome<Vec<String>> {
     read("--topics-to-move-json-file", path, |json| {
         let topic = |entry: &Value| Some(entry.get("topic")?.as_str()?.to_owned());
         let topics = json["topics"].as_array().and_then(|all| all.iter().map(topic).collect());
@@ -44,7 +44,7 @@ pub fn read_topics(path: &Path) -> Outcome<Vec<String>> {
 }
 
 impl PlanFile {
-    pub fn read(path: &Path) -> Outcome<Self> {
+    pub(crate) fn read(path: &Path) -> Outcome<Self> {
         read("--reassignment-json-file", path, Self::parse)
     }
 
@@ -88,7 +88,7 @@ fn fields(entry: &Value) -> Option<(Partition, Vec<i32>, Vec<&str>)> {
 }
 
 /// A reassignment file that asks for `assignment`.
-pub fn format(assignment: &Assignment) -> String {
+pub(crate) fn format(assignment: &Assignment) -> String {
     let partitions = assignment.iter().map(|((topic, partition), replicas)| {
         Json::Object(vec![
             ("topic", (&**topic).into()),

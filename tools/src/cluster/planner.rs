@@ -70,7 +70,7 @@ impl<'a> Load<'a> {
 }
 
 /// See the module.
-pub struct Planner<'a> {
+pub(crate) struct Planner<'a> {
     /// The rack of each broker that may get replicas.
     usable: BTreeMap<i32, Option<String>>,
     /// Where the replicas are now.
@@ -84,7 +84,7 @@ pub struct Planner<'a> {
 
 impl<'a> Planner<'a> {
     /// `assignment` has all partitions, since those that stay count towards the load too.
-    pub fn new(
+    pub(crate) fn new(
         usable: BTreeMap<i32, Option<String>>,
         shards: &'a ShardMap,
         assignment: Assignment,
@@ -104,7 +104,7 @@ impl<'a> Planner<'a> {
     }
 
     /// Makes it plan with the free space of the brokers.
-    pub fn within(self, rooms: &Rooms) -> Self {
+    pub(crate) fn within(self, rooms: &Rooms) -> Self {
         Self { rooms: rooms.after(&self.assignment), ..self }
     }
 
@@ -113,7 +113,7 @@ impl<'a> Planner<'a> {
         self.rooms.add(id, broker, count);
     }
 
-    pub fn assignment(&self) -> &Assignment {
+    pub(crate) fn assignment(&self) -> &Assignment {
         &self.assignment
     }
 
@@ -140,7 +140,7 @@ impl<'a> Planner<'a> {
     }
 
     /// Replaces a partition's replica on `broker`, or drops it if no other broker is free.
-    pub fn evict(&mut self, id: &Partition, broker: i32) {
+    pub(crate) fn evict(&mut self, id: &Partition, broker: i32) {
         self.edit(id, |planner, replicas| {
             let Some(at) = replicas.iter().position(|it| *it == broker) else { return };
             planner.count(id, replicas.remove(at), -1);
@@ -152,7 +152,7 @@ impl<'a> Planner<'a> {
     }
 
     /// Gives a partition `factor` replicas, as far as there are brokers.
-    pub fn resize(&mut self, id: &Partition, factor: usize) {
+    pub(crate) fn resize(&mut self, id: &Partition, factor: usize) {
         self.edit(id, |planner, replicas| {
             while let Some(new) =
                 planner.best_free(id, replicas).filter(|_| replicas.len() < factor)
@@ -170,7 +170,7 @@ impl<'a> Planner<'a> {
     }
 
     /// Evens out the replicas of these partitions, and then their preferred leaders.
-    pub fn balance(&mut self, partitions: &[Partition]) {
+    pub(crate) fn balance(&mut self, partitions: &[Partition]) {
         // A replica that is only planned costs nothing to move, so those go first.
         for may_copy in [false, true] {
             while partitions.iter().filter(|id| self.improve(id, may_copy)).count() > 0 {}
@@ -180,7 +180,7 @@ impl<'a> Planner<'a> {
 
     /// Evens out the preferred leaders of these partitions, and then their successors, which copies
     /// nothing.
-    pub fn balance_leaders(&mut self, partitions: &[Partition]) {
+    pub(crate) fn balance_leaders(&mut self, partitions: &[Partition]) {
         let mut leaders = Load::new(self.load.map, &self.usable);
         for (id, replicas) in &self.assignment {
             replicas.first().into_iter().for_each(|broker| leaders.add(id, *broker, 1));

@@ -21,7 +21,7 @@ const NO_DIRECTORY: [u8; 16] = [0; 16];
 
 /// Print the status of the metadata quorum
 #[derive(Debug, Args)]
-pub struct Quorum {
+pub(crate) struct Quorum {
     #[command(flatten)]
     administration: Administration,
     /// Ask these controller listeners, separated by commas, instead of a broker
@@ -40,7 +40,7 @@ pub struct Quorum {
 
 impl Quorum {
     /// Runs the command.
-    pub fn run(self) -> Outcome {
+    pub(crate) fn run(self) -> Outcome {
         let (cluster_id, quorum) = self.describe()?;
         if self.json {
             return object(&quorum).print();

@@ -33,7 +33,7 @@ const REPLICA_TIMEOUT: Duration = Duration::from_secs(10);
 /// Start, list, verify or cancel reassignments, with the files of kafka-reassign-partitions
 #[derive(Debug, Args)]
 #[command(group(ArgGroup::new("action").required(true)))]
-pub struct Reassign {
+pub(crate) struct Reassign {
     /// Propose an assignment of the topics in --topics-to-move-json-file to --brokers
     #[arg(long, group = "action", requires_all = ["topics_to_move_json_file", "brokers"])]
     generate: bool,
@@ -94,7 +94,7 @@ struct Session {
 }
 
 impl Reassign {
-    pub fn run(self) -> Outcome {
+    pub(crate) fn run(self) -> Outcome {
         let file = self.reassignment_json_file.as_deref().map(PlanFile::read).transpose()?;
         let mut admin = self.administration.connect()?;
         let layout = Layout::read(&mut admin)?;

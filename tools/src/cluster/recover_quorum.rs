@@ -25,7 +25,7 @@ What may be lost:
 /// Stop all nodes first, and run this on exactly one: the survivor with the newest last entry.
 /// The node cancels the recovery at its next start if most of the old voters are running then.
 #[derive(Debug, Args)]
-pub struct RecoverQuorum {
+pub(crate) struct RecoverQuorum {
     #[command(flatten)]
     settings: SettingsOrFile,
     /// Only show what this node has and what may be lost

@@ -24,7 +24,7 @@ struct Room {
 
 /// See the module. The default has room for everything.
 #[derive(Clone, Debug, Default)]
-pub struct Rooms {
+pub(crate) struct Rooms {
     brokers: BTreeMap<i32, Room>,
     /// What a new replica of each partition needs, and the brokers that have one.
     partitions: BTreeMap<Partition, (u64, Vec<i32>)>,
@@ -32,7 +32,7 @@ pub struct Rooms {
 
 impl Rooms {
     /// The room that is left after the reassignments in progress.
-    pub fn new(layout: &Layout, disks: &BTreeMap<i32, Disks>) -> Self {
+    pub(crate) fn new(layout: &Layout, disks: &BTreeMap<i32, Disks>) -> Self {
         let room = |(id, disks): (&i32, &Disks)| {
             let rooms = || disks.dirs.iter().map(room_bytes);
             let left_bytes = rooms().map(i128::from).sum();
@@ -67,7 +67,7 @@ impl Rooms {
     }
 
     /// Whether the plan may give `broker` a replica of the partition.
-    pub fn fits(&self, id: &Partition, broker: i32) -> bool {
+    pub(crate) fn fits(&self, id: &Partition, broker: i32) -> bool {
         let both = self.need(id, broker).zip(self.brokers.get(&broker));
         both.is_none_or(|(bytes, it)| {
             bytes <= it.largest_bytes && it.left_bytes >= i128::from(bytes)
@@ -75,14 +75,14 @@ impl Rooms {
     }
 
     /// Counts a replica that the plan gives to `broker` with 1, or takes from it with -1.
-    pub fn add(&mut self, id: &Partition, broker: i32, count: i64) {
+    pub(crate) fn add(&mut self, id: &Partition, broker: i32, count: i64) {
         if let Some((bytes, room)) = self.need(id, broker).zip(self.brokers.get_mut(&broker)) {
             room.left_bytes -= i128::from(bytes) * i128::from(count);
         }
     }
 
     /// The room that is left after `wanted`.
-    pub fn after(&self, wanted: &Assignment) -> Self {
+    pub(crate) fn after(&self, wanted: &Assignment) -> Self {
         let mut rooms = self.clone();
         for (id, replicas) in wanted {
             replicas.iter().for_each(|broker| rooms.add(id, *broker, 1));
@@ -91,7 +91,7 @@ impl Rooms {
     }
 
     /// Refuses a plan that does not fit.
-    pub fn check(&self, wanted: &Assignment) -> Outcome {
+    pub(crate) fn check(&self, wanted: &Assignment) -> Outcome {
         let mut rooms = self.clone();
         for (id, broker) in wanted.iter().flat_map(|(id, to)| to.iter().map(move |it| (id, *it))) {
             if self.is_cordoned(broker) && !rooms.fits(id, broker) {
@@ -115,7 +115,12 @@ impl Rooms {
     }
 
     /// Whether one of `partitions` that `wanted` does not give to `broker` would not fit there.
-    pub fn limits(&self, wanted: &Assignment, partitions: &[Partition], broker: i32) -> bool {
+    pub(crate) fn limits(
+        &self,
+        wanted: &Assignment,
+        partitions: &[Partition],
+        broker: i32,
+    ) -> bool {
         let is_there = |id: &Partition| wanted.get(id).is_some_and(|it| it.contains(&broker));
         !self.is_cordoned(broker)
             && partitions.iter().any(|id| !is_there(id) && !self.fits(id, broker))
@@ -125,7 +130,7 @@ impl Rooms {
 #[cfg(test)]
 impl Rooms {
     /// Each replica that is not in `present` needs one byte.
-    pub fn of_bytes(brokers: &[(i32, u64)], present: &Assignment) -> Self {
+    pub(crate) fn of_bytes(brokers: &[(i32, u64)], present: &Assignment) -> Self {
         let room = |bytes: u64| Room {
             left_bytes: bytes.into(),
             largest_bytes: bytes,

@@ -15,9 +15,9 @@ use super::layout::{Layout, Partition};
 use crate::failure::Outcome;
 
 /// The shards of each online broker. Kafka, and Millrace up to 0.6.0, report none.
-pub type ShardLoads = BTreeMap<i32, Vec<ShardLoad>>;
+pub(crate) type ShardLoads = BTreeMap<i32, Vec<ShardLoad>>;
 
-pub fn read_loads(admin: &mut Admin, layout: &Layout) -> Outcome<ShardLoads> {
+pub(crate) fn read_loads(admin: &mut Admin, layout: &Layout) -> Outcome<ShardLoads> {
     let mut loads = ShardLoads::new();
     for (id, node) in layout.nodes.iter().filter(|(_, node)| node.is_online) {
         let shards = loads.entry(*id).or_default();
@@ -35,7 +35,7 @@ pub fn read_loads(admin: &mut Admin, layout: &Layout) -> Outcome<ShardLoads> {
 
 /// A broker that it does not know has one shard.
 #[derive(Clone, Debug, Default)]
-pub struct ShardMap {
+pub(crate) struct ShardMap {
     counts: BTreeMap<i32, u16>,
     topics: BTreeMap<Arc<str>, TopicId>,
     /// The replicas of a single node, which follows another rule.
@@ -43,11 +43,11 @@ pub struct ShardMap {
 }
 
 impl ShardMap {
-    pub fn new(counts: BTreeMap<i32, u16>, topics: BTreeMap<Arc<str>, TopicId>) -> Self {
+    pub(crate) fn new(counts: BTreeMap<i32, u16>, topics: BTreeMap<Arc<str>, TopicId>) -> Self {
         Self { counts, topics, exceptions: BTreeMap::new() }
     }
 
-    pub fn of_loads(layout: &Layout, loads: &ShardLoads) -> Self {
+    pub(crate) fn of_loads(layout: &Layout, loads: &ShardLoads) -> Self {
         let counts = loads.iter().filter_map(|(id, all)| Some((*id, all.first()?.shards)));
         let mut map = Self::new(counts.collect(), layout.topic_ids.clone());
         for (broker, shard) in loads.iter().flat_map(|(id, all)| all.iter().map(|it| (*id, it))) {
@@ -60,16 +60,16 @@ impl ShardMap {
         map
     }
 
-    pub fn read(admin: &mut Admin, layout: &Layout) -> Outcome<Self> {
+    pub(crate) fn read(admin: &mut Admin, layout: &Layout) -> Outcome<Self> {
         Ok(Self::of_loads(layout, &read_loads(admin, layout)?))
     }
 
-    pub fn count(&self, broker: i32) -> u16 {
+    pub(crate) fn count(&self, broker: i32) -> u16 {
         self.counts.get(&broker).copied().unwrap_or(1)
     }
 
     /// The shard that a replica of the partition has on `broker`.
-    pub fn shard(&self, id: &Partition, broker: i32) -> u16 {
+    pub(crate) fn shard(&self, id: &Partition, broker: i32) -> u16 {
         let exception = self.exceptions.get(&broker).and_then(|it| it.get(id));
         exception.copied().unwrap_or_else(|| {
             let topic = self.topics.get(&id.0).copied().unwrap_or_default();

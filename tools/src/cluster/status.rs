@@ -47,7 +47,7 @@ struct Row {
     bytes: Option<u64>,
 }
 
-pub fn run(query: &Query) -> Outcome {
+pub(crate) fn run(query: &Query) -> Outcome {
     let mut admin = query.administration.connect()?;
     let layout = Layout::read_brokers(&mut admin)?;
     let layout = layout.with_partitions(admin.reassignments()?, admin.metadata(None)?);

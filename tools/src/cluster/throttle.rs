@@ -20,7 +20,12 @@ fn alter_brokers(admin: &mut Admin, layout: &Layout, changes: &[AlterOp]) -> Out
 }
 
 /// Limits what each broker sends and receives for `targets` and for the moves in progress.
-pub fn set(admin: &mut Admin, layout: &Layout, targets: &Assignment, rate: usize) -> Outcome {
+pub(crate) fn set(
+    admin: &mut Admin,
+    layout: &Layout,
+    targets: &Assignment,
+    rate: usize,
+) -> Outcome {
     let mut topics = BTreeMap::<&str, [Vec<String>; 2]>::new();
     for (id, info) in &layout.partitions {
         let adding = layout.moving.get(id).map(|it| &it.adding[..]).unwrap_or_default();
@@ -44,23 +49,23 @@ pub fn set(admin: &mut Admin, layout: &Layout, targets: &Assignment, rate: usize
 }
 
 /// Limits the moves between the log directories of each broker.
-pub fn set_for_log_dirs(admin: &mut Admin, layout: &Layout, rate: usize) -> Outcome {
+pub(crate) fn set_for_log_dirs(admin: &mut Admin, layout: &Layout, rate: usize) -> Outcome {
     alter_brokers(admin, layout, &[AlterOp::Set(LOG_DIR_RATE.to_owned(), rate.to_string())])
 }
 
 /// Undoes [`set_for_log_dirs`].
-pub fn clear_for_log_dirs(admin: &mut Admin, layout: &Layout) -> Outcome {
+pub(crate) fn clear_for_log_dirs(admin: &mut Admin, layout: &Layout) -> Outcome {
     alter_brokers(admin, layout, &[AlterOp::Delete(LOG_DIR_RATE.to_owned())])
 }
 
 /// Removes the rates of all online brokers, and the lists of those of `topics` that still exist.
-pub fn clear(admin: &mut Admin, layout: &Layout, topics: &BTreeSet<&str>) -> Outcome {
+pub(crate) fn clear(admin: &mut Admin, layout: &Layout, topics: &BTreeSet<&str>) -> Outcome {
     clear_for_log_dirs(admin, layout)?;
     clear_between_brokers(admin, layout, topics)
 }
 
 /// The same, but moves between log directories keep their limit.
-pub fn clear_between_brokers(
+pub(crate) fn clear_between_brokers(
     admin: &mut Admin,
     layout: &Layout,
     topics: &BTreeSet<&str>,

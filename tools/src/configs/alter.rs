@@ -24,7 +24,7 @@ use crate::{
 
 /// Change settings or reset them to their defaults
 #[derive(Debug, Args)]
-pub struct Alter {
+pub(crate) struct Alter {
     #[command(flatten)]
     administration: Administration,
     #[command(flatten)]

@@ -15,7 +15,7 @@ const SETTINGS: [&str; 3] = ["metrics", "interval.ms", "match"];
 
 /// The actions on subscriptions.
 #[derive(Debug, Subcommand)]
-pub enum ClientMetrics {
+pub(crate) enum ClientMetrics {
     /// List the subscriptions
     List(Administration),
     /// Print the settings of subscriptions
@@ -40,7 +40,7 @@ pub enum ClientMetrics {
 
 /// A subscription and its new settings.
 #[derive(Debug, Args)]
-pub struct Change {
+pub(crate) struct Change {
     #[command(flatten)]
     administration: Administration,
     /// Subscription name

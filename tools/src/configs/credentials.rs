@@ -13,7 +13,7 @@ use crate::{
 };
 
 /// Whether `change` names a SCRAM mechanism, even a misspelled one, or holds a password.
-pub fn is_one(change: &AlterOp) -> bool {
+pub(crate) fn is_one(change: &AlterOp) -> bool {
     let is_scram = |name: &str| name.to_ascii_uppercase().starts_with("SCRAM");
     match change {
         AlterOp::Set(name, value) => is_scram(name) || value.contains("password"),
@@ -23,7 +23,7 @@ pub fn is_one(change: &AlterOp) -> bool {
 }
 
 /// Prints a line for each user with credentials, if `wanted` selects users alone.
-pub fn describe(admin: &mut Admin, wanted: &Wanted) -> Outcome {
+pub(crate) fn describe(admin: &mut Admin, wanted: &Wanted) -> Outcome {
     let user = match wanted {
         [(QuotaKind::User, None)] => None,
         [(QuotaKind::User, Some(QuotaName::Of(name)))] => Some(name.as_str()),
@@ -51,7 +51,7 @@ pub fn describe(admin: &mut Admin, wanted: &Wanted) -> Outcome {
 }
 
 /// Changes credentials; returns what was changed, in the words of Kafka's tool.
-pub fn alter(admin: &mut Admin, wanted: &Wanted, changes: &[AlterOp]) -> Outcome<String> {
+pub(crate) fn alter(admin: &mut Admin, wanted: &Wanted, changes: &[AlterOp]) -> Outcome<String> {
     let [(QuotaKind::User, Some(QuotaName::Of(user)))] = wanted else {
         return Err(Failure::line("a SCRAM credential belongs to one user; pass only --user NAME"));
     };

@@ -15,7 +15,7 @@ use crate::{
 
 /// Print dynamic settings, or all settings with --all
 #[derive(Debug, Args)]
-pub struct Describe {
+pub(crate) struct Describe {
     #[command(flatten)]
     administration: Administration,
     #[command(flatten)]

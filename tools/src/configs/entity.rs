@@ -8,7 +8,7 @@ use crate::failure::{Failure, Outcome};
 
 /// A kind of what has settings or quotas.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub enum Kind {
+pub(crate) enum Kind {
     /// Topic settings
     Topics,
     /// Broker settings
@@ -38,7 +38,7 @@ enum Which {
 
 /// Whose settings or quotas.
 #[derive(Debug, Args)]
-pub struct Entity {
+pub(crate) struct Entity {
     /// Type of the entity; without --entity-name, selects all entities of this type
     #[arg(long, value_enum)]
     entity_type: Option<Kind>,
@@ -88,7 +88,7 @@ pub struct Entity {
 
 /// What the flags of an [`Entity`] name.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Subject {
+pub(crate) enum Subject {
     /// Settings of one resource.
     One(Owner),
     /// Settings of all resources of a kind.
@@ -114,7 +114,7 @@ impl Kind {
 
 impl Entity {
     /// What is named.
-    pub fn subject(&self) -> Outcome<Subject> {
+    pub(crate) fn subject(&self) -> Outcome<Subject> {
         let named = self.named();
         let quotas = named.iter().map(|(kind, which)| {
             let name = match which {

@@ -15,7 +15,7 @@ use crate::failure::Outcome;
 
 /// The actions on settings.
 #[derive(Debug, Subcommand)]
-pub enum Configs {
+pub(crate) enum Configs {
     /// Print dynamic settings, or all settings with --all
     #[command(visible_alias = "--describe")]
     Describe(describe::Describe),
@@ -29,7 +29,7 @@ pub enum Configs {
 
 impl Configs {
     /// Runs the command.
-    pub fn run(self) -> Outcome {
+    pub(crate) fn run(self) -> Outcome {
         match self {
             Self::Describe(action) => action.run(),
             Self::Alter(action) => action.run(),

@@ -8,7 +8,7 @@ use crate::failure::{Failure, Outcome};
 
 /// The owner of settings.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Owner {
+pub(crate) enum Owner {
     /// A topic, a broker or a group.
     Resource(Resource),
     /// A subscription to client metrics, by name.
@@ -17,7 +17,7 @@ pub enum Owner {
 
 impl Owner {
     /// All its settings.
-    pub fn describe(&self, admin: &mut Admin) -> Outcome<Vec<ConfigEntry>> {
+    pub(crate) fn describe(&self, admin: &mut Admin) -> Outcome<Vec<ConfigEntry>> {
         self.check_online(admin)?;
         let entries = match self {
             Self::Resource(resource) => admin.describe_configs(resource, None),
@@ -27,7 +27,7 @@ impl Owner {
     }
 
     /// Changes its settings.
-    pub fn alter(&self, admin: &mut Admin, changes: &[AlterOp]) -> Outcome {
+    pub(crate) fn alter(&self, admin: &mut Admin, changes: &[AlterOp]) -> Outcome {
         self.check_online(admin)?;
         let result = match self {
             Self::Resource(resource) => admin.alter_configs(resource, changes),
@@ -49,7 +49,7 @@ impl Owner {
     }
 
     /// Whether a setting was changed on this owner, at run time.
-    pub fn has_set(&self, entry: &ConfigEntry) -> bool {
+    pub(crate) fn has_set(&self, entry: &ConfigEntry) -> bool {
         let own = match self {
             Self::Resource(Resource::Topic(_)) => ConfigSource::DynamicTopicConfig,
             Self::Resource(Resource::Broker(_)) => ConfigSource::DynamicBrokerConfig,

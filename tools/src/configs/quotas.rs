@@ -9,10 +9,10 @@ use crate::{
 };
 
 /// Whose quotas: by these kinds, each of a name or of any.
-pub type Wanted = [(QuotaKind, Option<QuotaName>)];
+pub(crate) type Wanted = [(QuotaKind, Option<QuotaName>)];
 
 /// Prints quotas, a line for each whom they are for.
-pub fn describe(admin: &mut Admin, wanted: &Wanted, json: bool) -> Outcome {
+pub(crate) fn describe(admin: &mut Admin, wanted: &Wanted, json: bool) -> Outcome {
     let found = admin.describe_quotas(wanted)?;
     if json {
         return found.iter().map(object).collect::<Json>().print();
@@ -63,7 +63,7 @@ fn object(quotas: &ClientQuotas) -> Json {
 }
 
 /// Changes quotas; returns what was changed, in the words of Kafka's tool.
-pub fn alter(admin: &mut Admin, wanted: &Wanted, changes: &[AlterOp]) -> Outcome<String> {
+pub(crate) fn alter(admin: &mut Admin, wanted: &Wanted, changes: &[AlterOp]) -> Outcome<String> {
     let entity = wanted.iter().map(|(kind, name)| Some((*kind, name.clone()?)));
     let entity: Option<Vec<_>> = entity.collect();
     let entity = entity

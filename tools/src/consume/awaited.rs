@@ -14,7 +14,7 @@ use crate::{failure::Outcome, startup::wait_for};
 
 /// The result of the wait. It is empty for a command that does not wait.
 #[derive(Default)]
-pub struct Awaited {
+pub(crate) struct Awaited {
     /// The topic's metadata, which another broker may not have yet.
     pub topic: Option<TopicInfo>,
     /// The topic was created during the wait, so all its records are newer than the command.
@@ -23,7 +23,7 @@ pub struct Awaited {
 
 /// Returns `None` if the command is to end without records. `may_create` is
 /// `allow.auto.create.topics`.
-pub fn wait(
+pub(crate) fn wait(
     command: &Consume,
     (config, security): (&ClientConfig, &ClientSecurity),
     may_create: bool,

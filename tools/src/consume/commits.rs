@@ -6,7 +6,7 @@ use millrace_net::client::consumer::RecordView;
 use crate::json::Json;
 
 /// Adds a line to `out` if `record` commits or deletes an offset; the others are of members.
-pub fn print(record: &RecordView<'_>, out: &mut Vec<u8>) {
+pub(crate) fn print(record: &RecordView<'_>, out: &mut Vec<u8>) {
     let Ok(stored) = parse(record.key.unwrap_or_default(), record.value) else {
         let RecordView { topic, partition, offset, .. } = record;
         millrace_engine::notice!(

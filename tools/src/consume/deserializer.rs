@@ -4,7 +4,7 @@ use std::fmt::{Display, LowerExp};
 
 /// How the bytes of a key, value or header are shown.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Deserializer {
+pub(crate) enum Deserializer {
     /// Unchanged.
     #[default]
     Raw,
@@ -44,7 +44,7 @@ const CLASSES: [(&str, Deserializer); 11] = [
 
 impl Deserializer {
     /// The one for a Java class, whose package may be omitted. The error lists the known classes.
-    pub fn of_class(class: &str) -> Result<Self, String> {
+    pub(crate) fn of_class(class: &str) -> Result<Self, String> {
         let class = class.trim();
         // Shaded copies of Kafka's classes have other packages.
         let name = class.rsplit('.').next().and_then(|name| name.strip_suffix("Deserializer"));
@@ -56,7 +56,7 @@ impl Deserializer {
     }
 
     /// Adds the text for `bytes` to `out`. The error says why they are not of this type.
-    pub fn print(self, bytes: &[u8], out: &mut Vec<u8>) -> Result<(), String> {
+    pub(crate) fn print(self, bytes: &[u8], out: &mut Vec<u8>) -> Result<(), String> {
         let text = match self {
             Self::Raw => {
                 out.extend_from_slice(bytes);

@@ -16,7 +16,7 @@ use crate::{
 
 /// A format, or the flags that stand for one.
 #[derive(Debug, Args)]
-pub struct Fields {
+pub(crate) struct Fields {
     /// Output format: %t topic, %p partition, %o offset, %k key, %v value, %T timestamp, %h
     /// headers, %H headers in kafka-console-consumer style, %K key length, %S value length, %d
     /// delivery count; escapes are \n, \t and \xNN
@@ -72,7 +72,7 @@ struct Line {
 
 impl Fields {
     /// The format that the flags ask for.
-    pub fn format(&self) -> Outcome<Format> {
+    pub(crate) fn format(&self) -> Outcome<Format> {
         if self.commits {
             return Ok(Format::commits());
         }

@@ -36,7 +36,7 @@ enum Piece {
 
 /// How each part of a record is shown.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Deserializers {
+pub(crate) struct Deserializers {
     /// For keys.
     pub key: Deserializer,
     /// For values.
@@ -47,7 +47,7 @@ pub struct Deserializers {
 
 /// A format, understood.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Format {
+pub(crate) struct Format {
     pieces: Vec<Piece>,
     null: Vec<u8>,
     deserializers: Deserializers,
@@ -56,7 +56,7 @@ pub struct Format {
 
 impl Format {
     /// Understands `text`; null keys and values will print as `null`.
-    pub fn parse(text: &str, null: &str) -> Outcome<Self> {
+    pub(crate) fn parse(text: &str, null: &str) -> Outcome<Self> {
         let mut pieces = Vec::new();
         let mut literal = Vec::new();
         let mut rest = text.chars();
@@ -83,17 +83,17 @@ impl Format {
     }
 
     /// The same format with other deserializers.
-    pub fn with(self, deserializers: Deserializers) -> Self {
+    pub(crate) fn with(self, deserializers: Deserializers) -> Self {
         Self { deserializers, ..self }
     }
 
     /// The same format, in which keys and values with a schema are JSON.
-    pub fn decoding(self, decoder: Decoder) -> Self {
+    pub(crate) fn decoding(self, decoder: Decoder) -> Self {
         Self { decoder: Some(Rc::new(decoder)), ..self }
     }
 
     /// The one for records of `__consumer_offsets`.
-    pub fn commits() -> Self {
+    pub(crate) fn commits() -> Self {
         Self {
             pieces: vec![Piece::Commit],
             null: Vec::new(),
@@ -103,7 +103,7 @@ impl Format {
     }
 
     /// Adds `record` to `out`, formatted. If a deserializer fails, adds nothing and says why.
-    pub fn print(
+    pub(crate) fn print(
         &self,
         record: &RecordView<'_>,
         delivery_count: Option<i16>,

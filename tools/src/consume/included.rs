@@ -11,7 +11,7 @@ use crate::{failure::Outcome, pattern::Pattern};
 const REFRESH_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Keeps a consumer on the topics that match; as in Kafka, never on those of the broker itself.
-pub struct Included {
+pub(crate) struct Included {
     pattern: Pattern,
     has_group: bool,
     partitions: Partitions,
@@ -20,7 +20,7 @@ pub struct Included {
 
 impl Included {
     /// Has `consumer` read those that there are: where its group is, or else from `start`.
-    pub fn begin(
+    pub(crate) fn begin(
         consumer: &mut Consumer,
         pattern: Pattern,
         has_group: bool,
@@ -37,12 +37,12 @@ impl Included {
     }
 
     /// Whether no topic matches.
-    pub fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.partitions.is_empty()
     }
 
     /// Refreshes the topic list if a refresh is due. A new partition is read from its beginning.
-    pub fn follow(&mut self, consumer: &mut Consumer) {
+    pub(crate) fn follow(&mut self, consumer: &mut Consumer) {
         if self.refreshed_at.elapsed() >= REFRESH_INTERVAL {
             // Polls tell of a broker that is away, and outlast it; the next look makes up for this.
             let _ = self.refresh(consumer, Start::Earliest);

@@ -54,7 +54,7 @@ const CONFIRMATION_MAX: Duration = Duration::from_secs(10);
 
 /// Read records from a topic and print them
 #[derive(Debug, Args)]
-pub struct Consume {
+pub(crate) struct Consume {
     #[command(flatten)]
     bootstrap: Bootstrap,
     /// Topic name
@@ -116,7 +116,7 @@ pub struct Consume {
 
 impl Consume {
     /// Runs the command.
-    pub fn run(self) -> Outcome {
+    pub(crate) fn run(self) -> Outcome {
         let format = self.format()?;
         if self.sharing.share {
             return share::run(&self, &format);

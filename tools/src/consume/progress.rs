@@ -20,7 +20,7 @@ const FULL_CHECK_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Counts records and looks for the end. Silence does not prove that a partition has no records, so
 /// the idle limit too ends with a look at the end offsets.
-pub struct Progress {
+pub(crate) struct Progress {
     left: Option<u64>,
     count: u64,
     exit_at_end: bool,
@@ -46,7 +46,7 @@ pub struct Progress {
 impl Progress {
     /// To stop after `left` records, at the end of what there is, or when none came for
     /// `idle_limit`; whichever is first.
-    pub fn new(
+    pub(crate) fn new(
         left: Option<u64>,
         exit_at_end: bool,
         idle_limit: Option<Duration>,
@@ -71,7 +71,7 @@ impl Progress {
 
     /// Notes a step that was to take `wait`. A leader that does not respond delays the first
     /// fetches from the others, which must not count as time without records.
-    pub fn note_step(&mut self, began: Instant, wait: Duration) {
+    pub(crate) fn note_step(&mut self, began: Instant, wait: Duration) {
         let stall = began.max(self.last_record).elapsed().saturating_sub(wait);
         if stall > Duration::from_secs(1) && self.stalls_left > 0 {
             (self.last_record, self.stalls_left) = (self.last_record + stall, self.stalls_left - 1);
@@ -79,12 +79,12 @@ impl Progress {
     }
 
     /// The wait for a slow reader of the output is no time without records.
-    pub fn note_output(&mut self) {
+    pub(crate) fn note_output(&mut self) {
         self.last_record = Instant::now();
     }
 
     /// Counts a record; whether it is to be printed.
-    pub fn take(&mut self, record: &RecordView<'_>) -> bool {
+    pub(crate) fn take(&mut self, record: &RecordView<'_>) -> bool {
         self.last_record = Instant::now();
         if !self.exit_at_end {
             self.ends.clear();
@@ -103,19 +103,19 @@ impl Progress {
     }
 
     /// Notes that a record was not printed.
-    pub fn refuse(&mut self, record: &RecordView<'_>) {
+    pub(crate) fn refuse(&mut self, record: &RecordView<'_>) {
         self.refused.entry((record.topic.into(), record.partition)).or_insert(record.offset);
     }
 
     /// Records that were to be printed so far.
-    pub fn count(&self) -> u64 {
+    pub(crate) fn count(&self) -> u64 {
         self.count
     }
 
     /// Looks whether all partitions that are read were read to their end, also where the last
     /// offsets hold no record. A member without partitions waits for the idle limit. A partition
     /// whose end cannot be looked up is given up after the lookup limit.
-    pub fn check_end_offsets(&mut self, consumer: &mut Consumer) -> Outcome {
+    pub(crate) fn check_end_offsets(&mut self, consumer: &mut Consumer) -> Outcome {
         let is_idle = self.is_idle();
         if !self.exit_at_end && !is_idle {
             return Ok(());
@@ -158,7 +158,7 @@ impl Progress {
     }
 
     /// The partitions that were not read to their end, unless enough records were printed.
-    pub fn gaps(&self, consumer: &Consumer) -> Gaps {
+    pub(crate) fn gaps(&self, consumer: &Consumer) -> Gaps {
         let mut gaps = Gaps::default();
         if self.left == Some(0) {
             return gaps;
@@ -187,7 +187,7 @@ impl Progress {
     }
 
     /// Whether no record has arrived for the idle limit.
-    pub fn is_idle(&self) -> bool {
+    pub(crate) fn is_idle(&self) -> bool {
         self.is_idle_beyond(Duration::ZERO)
     }
 
@@ -197,14 +197,14 @@ impl Progress {
     }
 
     /// Whether it is time to stop.
-    pub fn is_done(&self) -> bool {
+    pub(crate) fn is_done(&self) -> bool {
         self.left == Some(0)
             || self.is_at_end
             || self.is_idle_beyond(self.lookup_limit.min(CONFIRMATION_MAX))
     }
 
     /// Goes back to what came and was not printed, so that it is not committed as read.
-    pub fn give_back(&mut self, consumer: &mut Consumer) {
+    pub(crate) fn give_back(&mut self, consumer: &mut Consumer) {
         for ((topic, partition), offset) in std::mem::take(&mut self.refused) {
             // What is not this consumer's any more is not committed either.
             let _ = consumer.seek(&topic, partition, offset);

@@ -40,7 +40,7 @@ type Held = BTreeSet<(i32, i64)>;
 
 /// The flags for share groups.
 #[derive(Debug, Args)]
-pub struct Sharing {
+pub(crate) struct Sharing {
     /// Join --group as a share group, and accept each record after printing it [default group:
     /// console-share-consumer]
     #[arg(long, conflicts_with_all = ["include", "partition", "offset", "exit_at_end"])]
@@ -60,7 +60,7 @@ pub struct Sharing {
 }
 
 /// Runs the command.
-pub fn run(command: &Consume, format: &Format) -> Outcome {
+pub(crate) fn run(command: &Consume, format: &Format) -> Outcome {
     let stop = stop_flag()?;
     let Some((mut consumer, config, security)) = connect(command, &stop)? else { return Ok(()) };
     let fetch_records = config.max_poll_records;

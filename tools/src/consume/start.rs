@@ -6,7 +6,7 @@ use millrace_net::client::{consumer::Consumer, error::Result};
 
 /// A place to start reading a partition at.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Start {
+pub(crate) enum Start {
     /// The first record still there.
     Earliest,
     /// Behind the last.
@@ -41,7 +41,7 @@ impl FromStr for Start {
 
 impl Start {
     /// Moves `consumer` there. It looks the offset up later, once the partition has a leader.
-    pub fn seek(self, consumer: &mut Consumer, topic: &str, partition: i32) -> Result<()> {
+    pub(crate) fn seek(self, consumer: &mut Consumer, topic: &str, partition: i32) -> Result<()> {
         match self {
             Self::Earliest => consumer.seek_to_beginning(topic, partition),
             Self::Latest => consumer.seek_to_end(topic, partition),

@@ -7,6 +7,6 @@ mod process;
 mod start;
 mod stop;
 
-pub use process::terminate;
-pub use start::{Role, check_settings_file, detach};
-pub use stop::Stop;
+pub(crate) use process::terminate;
+pub(crate) use start::{Role, check_settings_file, detach};
+pub(crate) use stop::Stop;

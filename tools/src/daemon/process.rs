@@ -13,13 +13,13 @@ use nix::{
 };
 
 /// Sends SIGTERM to a child that has not been reaped.
-pub fn terminate(child: &std::process::Child) {
+pub(crate) fn terminate(child: &std::process::Child) {
     let _may_have_ended = kill(Pid::from_raw(child.id().cast_signed()), Signal::SIGTERM);
 }
 
 /// A process that runs the same binary as this one.
 #[derive(Debug)]
-pub struct Process {
+pub(crate) struct Process {
     id: Pid,
     dir: PathBuf,
     arguments: Vec<String>,
@@ -27,7 +27,7 @@ pub struct Process {
 
 impl Process {
     /// All that this user may inspect, including the calling process.
-    pub fn all() -> io::Result<Vec<Self>> {
+    pub(crate) fn all() -> io::Result<Vec<Self>> {
         let program = env::current_exe()?;
         let entries = fs::read_dir("/proc")?.flatten();
         Ok(entries.filter_map(|entry| Self::read(entry.path(), &program)).collect())
@@ -47,17 +47,17 @@ impl Process {
     }
 
     /// Its process ID.
-    pub fn id(&self) -> i32 {
+    pub(crate) fn id(&self) -> i32 {
         self.id.as_raw()
     }
 
     /// Its command line, starting with the program.
-    pub fn arguments(&self) -> &[String] {
+    pub(crate) fn arguments(&self) -> &[String] {
         &self.arguments
     }
 
     /// The environment variables that it was started with, except those that are not UTF-8.
-    pub fn environment(&self) -> io::Result<Vec<(String, String)>> {
+    pub(crate) fn environment(&self) -> io::Result<Vec<(String, String)>> {
         let bytes = fs::read(self.dir.join("environ"))?;
         let entries = bytes.split(|byte| *byte == 0);
         let pairs = entries.filter_map(|entry| str::from_utf8(entry).ok()?.split_once('='));
@@ -65,12 +65,12 @@ impl Process {
     }
 
     /// A path to its working directory.
-    pub fn working_dir(&self) -> PathBuf {
+    pub(crate) fn working_dir(&self) -> PathBuf {
         self.dir.join("cwd")
     }
 
     /// Sends it a signal, unless it has ended.
-    pub fn signal(&self, signal: Signal) -> io::Result<()> {
+    pub(crate) fn signal(&self, signal: Signal) -> io::Result<()> {
         match kill(self.id, signal) {
             Ok(()) | Err(Errno::ESRCH) => Ok(()),
             Err(error) => Err(error.into()),
@@ -78,7 +78,7 @@ impl Process {
     }
 
     /// Whether it has released its ports and files. A container may never reap it.
-    pub fn has_ended(&self) -> bool {
+    pub(crate) fn has_ended(&self) -> bool {
         let Ok(status) = fs::read_to_string(self.dir.join("status")) else { return true };
         status.contains("\nState:\tZ") && status.contains("\nThreads:\t1\n")
     }

@@ -22,7 +22,7 @@ const POLL: Duration = Duration::from_millis(10);
 
 /// Which of the two processes this is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Role {
+pub(crate) enum Role {
     /// The process that the user started. Its work is done.
     Launcher,
     /// The background process, which runs the broker.
@@ -30,7 +30,7 @@ pub enum Role {
 }
 
 /// Fails if the background process could not read the same settings from `path` again.
-pub fn check_settings_file(path: &Path) -> Outcome {
+pub(crate) fn check_settings_file(path: &Path) -> Outcome {
     let is_any = |names: &[&str]| names.iter().any(|name| path == Path::new(name));
     // The background process has no standard input, even if ours is a regular file.
     let is_input = is_any(&["/dev/stdin", "/dev/fd/0", "/proc/self/fd/0"]);
@@ -46,7 +46,7 @@ pub fn check_settings_file(path: &Path) -> Outcome {
 }
 
 /// Starts the background process, or leaves the terminal's session if this is that process.
-pub fn detach() -> Outcome<Role> {
+pub(crate) fn detach() -> Outcome<Role> {
     if env::var_os(IN_BACKGROUND).is_some() {
         nix::unistd::setsid()
             .map_err(|error| Failure::line(format!("cannot detach from the terminal: {error}")))?;

@@ -37,7 +37,7 @@ const IDENTITY_FILE: &str = "millrace.meta";
 /// Stop the brokers that this binary runs for `serve --daemon` or kafka-server-start
 #[derive(Debug, Args)]
 #[command(after_help = "The variable SIGNAL chooses the signal: TERM (default), INT or KILL.")]
-pub struct Stop {
+pub(crate) struct Stop {
     /// Stop only the broker with this node.id
     #[arg(long, value_name = "ID")]
     node_id: Option<i32>,
@@ -48,7 +48,7 @@ pub struct Stop {
 
 impl Stop {
     /// Signals the brokers and waits for them to end.
-    pub fn run(self) -> Outcome {
+    pub(crate) fn run(self) -> Outcome {
         let signal = signal()?;
         let processes = Process::all()
             .map_err(|error| Failure::line(format!("cannot list processes: {error}")))?;

@@ -12,7 +12,7 @@ use crate::{bootstrap::Administration, failure::Outcome, gaps::Gaps, output::pri
 
 /// Delete empty groups and their committed offsets
 #[derive(Debug, Args)]
-pub struct Delete {
+pub(crate) struct Delete {
     #[command(flatten)]
     administration: Administration,
     #[command(flatten)]

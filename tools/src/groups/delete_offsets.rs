@@ -17,7 +17,7 @@ use crate::{
 
 /// Delete a group's committed offsets for some topics
 #[derive(Debug, Args)]
-pub struct DeleteOffsets {
+pub(crate) struct DeleteOffsets {
     #[command(flatten)]
     administration: Administration,
     /// Group ID

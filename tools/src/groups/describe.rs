@@ -25,7 +25,7 @@ use crate::{
 
 /// Print the offsets, lag and members of groups
 #[derive(Debug, Args)]
-pub struct Describe {
+pub(crate) struct Describe {
     #[command(flatten)]
     administration: Administration,
     #[command(flatten)]

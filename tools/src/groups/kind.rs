@@ -8,7 +8,7 @@ use crate::failure::{Failure, Outcome};
 /// Without a flag, a list has consumer groups, and a named group may be of any kind.
 #[derive(Clone, Copy, Debug, Args)]
 #[group(multiple = false)]
-pub struct KindChoice {
+pub(crate) struct KindChoice {
     /// Only share groups
     #[arg(long)]
     share: bool,
@@ -19,18 +19,18 @@ pub struct KindChoice {
 
 impl KindChoice {
     /// The kind that a flag names.
-    pub fn named(self) -> Option<GroupKind> {
+    pub(crate) fn named(self) -> Option<GroupKind> {
         self.share.then_some(GroupKind::Share).or(self.streams.then_some(GroupKind::Streams))
     }
 
     /// The kind of the groups that are listed or created.
-    pub fn or_consumer(self) -> GroupKind {
+    pub(crate) fn or_consumer(self) -> GroupKind {
         self.named().unwrap_or(GroupKind::Consumer)
     }
 
     /// Whether a list has `group`. A group that only has offsets counts as a consumer group, and
     /// those of Kafka Connect and others do not.
-    pub fn lists(self, group: &GroupListing) -> bool {
+    pub(crate) fn lists(self, group: &GroupListing) -> bool {
         match self.named() {
             Some(kind) => group.kind() == kind,
             None => matches!(group.protocol_type.as_str(), "consumer" | ""),
@@ -38,7 +38,7 @@ impl KindChoice {
     }
 
     /// Describes a group, if it exists. Fails if it is not of the named kind.
-    pub fn find(self, admin: &mut Admin, id: &str) -> Outcome<Option<GroupDetails>> {
+    pub(crate) fn find(self, admin: &mut Admin, id: &str) -> Outcome<Option<GroupDetails>> {
         match (admin.group_details(id, None), self.named()) {
             (Err(error), _) if error.is_unknown_group() => Ok(None),
             (Ok(found), Some(kind)) if found.kind != kind => Err(Failure::line(format!(

@@ -15,10 +15,14 @@ use crate::{bootstrap::Administration, failure::Outcome, gaps::Gaps};
 const FETCH_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Ages in ms, by partition. Where nothing is left to read it is 0.
-pub type Ages = BTreeMap<(Arc<str>, i32), i64>;
+pub(crate) type Ages = BTreeMap<(Arc<str>, i32), i64>;
 
 /// The age of the first unread record of each of `rows`.
-pub fn ages(administration: &Administration, rows: &[Row], gaps: &mut Gaps) -> Outcome<Ages> {
+pub(crate) fn ages(
+    administration: &Administration,
+    rows: &[Row],
+    gaps: &mut Gaps,
+) -> Outcome<Ages> {
     let mut ages = Ages::new();
     let mut behind = BTreeMap::new();
     for row in rows {

@@ -11,7 +11,7 @@ use crate::{
 
 /// List consumer, share or streams groups
 #[derive(Debug, Args)]
-pub struct List {
+pub(crate) struct List {
     #[command(flatten)]
     administration: Administration,
     #[command(flatten)]

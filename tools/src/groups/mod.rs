@@ -16,13 +16,13 @@ mod tables;
 mod topology;
 
 use clap::Subcommand;
-pub use iso8601::now_ms;
+pub(crate) use iso8601::now_ms;
 
 use crate::failure::Outcome;
 
 /// The actions on groups.
 #[derive(Debug, Subcommand)]
-pub enum Groups {
+pub(crate) enum Groups {
     /// List consumer, share or streams groups
     #[command(visible_alias = "--list")]
     List(list::List),
@@ -44,7 +44,7 @@ pub enum Groups {
 
 impl Groups {
     /// Runs the command.
-    pub fn run(self) -> Outcome {
+    pub(crate) fn run(self) -> Outcome {
         match self {
             Self::List(action) => action.run(),
             Self::Describe(action) => action.run(),

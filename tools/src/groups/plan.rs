@@ -12,17 +12,17 @@ use crate::{
 };
 
 /// An offset for each partition.
-pub type TargetOffsets = BTreeMap<(Arc<str>, i32), i64>;
+pub(crate) type TargetOffsets = BTreeMap<(Arc<str>, i32), i64>;
 
 /// Those of each group.
-pub type Plan = BTreeMap<String, TargetOffsets>;
+pub(crate) type Plan = BTreeMap<String, TargetOffsets>;
 
 const EXPECTED: &str =
     "expected GROUP,TOPIC,PARTITION,OFFSET; GROUP is optional with a single --group";
 
 /// One row of a file.
 #[derive(Debug, PartialEq, Eq)]
-pub struct Entry {
+pub(crate) struct Entry {
     /// Its line, from 1.
     pub line: u64,
     /// The group's id.
@@ -41,7 +41,7 @@ impl fmt::Display for Entry {
 }
 
 /// One line.
-pub fn line(group: Option<&str>, topic: &str, partition: i32, offset: i64) -> String {
+pub(crate) fn line(group: Option<&str>, topic: &str, partition: i32, offset: i64) -> String {
     let group = group.map(|id| cell(id) + ",").unwrap_or_default();
     format!("{group}{},{partition},{offset}", cell(topic))
 }
@@ -54,7 +54,11 @@ fn cell(text: &str) -> String {
 }
 
 /// Reads a file, whose lines without a group are of `only_group`.
-pub fn read(path: &Path, separator: Separator, only_group: Option<&str>) -> Outcome<Vec<Entry>> {
+pub(crate) fn read(
+    path: &Path,
+    separator: Separator,
+    only_group: Option<&str>,
+) -> Outcome<Vec<Entry>> {
     let text = settings::read_text("--from-file", path, FileKind::Csv)?;
     parse(&text, separator, only_group).map_err(|reason| {
         Failure::line(escape_controls(&format!("--from-file {}: {reason}", path.display())))

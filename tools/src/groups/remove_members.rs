@@ -13,7 +13,7 @@ use crate::{
 
 /// Remove members from a group, so that their partitions are reassigned
 #[derive(Debug, Args)]
-pub struct RemoveMembers {
+pub(crate) struct RemoveMembers {
     #[command(flatten)]
     administration: Administration,
     /// Group ID

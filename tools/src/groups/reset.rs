@@ -38,7 +38,7 @@ type Bases = BTreeMap<String, Offsets>;
 #[derive(Debug, Args)]
 #[command(mut_group("Scope", |group| group.required(false)))]
 #[command(mut_arg("group", |arg| arg.required_unless_present_any(["all_groups", "from_file"])))]
-pub struct ResetOffsets {
+pub(crate) struct ResetOffsets {
     #[command(flatten)]
     administration: Administration,
     #[command(flatten)]

@@ -14,7 +14,7 @@ type PartitionKey = (Arc<str>, i32);
 
 /// One partition.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Row {
+pub(crate) struct Row {
     /// Its topic.
     pub topic: Arc<str>,
     /// Its index.
@@ -35,7 +35,11 @@ pub struct Row {
 
 /// The partitions that members read, those who have most first, and then those that the group has
 /// offsets of and nobody reads.
-pub fn rows(admin: &mut Admin, details: &GroupDetails, gaps: &mut Gaps) -> Outcome<Vec<Row>> {
+pub(crate) fn rows(
+    admin: &mut Admin,
+    details: &GroupDetails,
+    gaps: &mut Gaps,
+) -> Outcome<Vec<Row>> {
     let group = &details.group;
     let progress = admin.group_progress(&group.group_id, details.kind)?;
     let committed = progress.offsets();

@@ -12,7 +12,7 @@ use crate::{
 /// Which groups; one of the two has to be given.
 #[derive(Clone, Debug, Args)]
 #[group(required = true, multiple = false)]
-pub struct Scope {
+pub(crate) struct Scope {
     /// Group ID; may be repeated
     #[arg(long, value_name = "ID")]
     group: Vec<String>,
@@ -23,7 +23,7 @@ pub struct Scope {
 
 impl Scope {
     /// The id, where just one is given.
-    pub fn only(&self) -> Option<&str> {
+    pub(crate) fn only(&self) -> Option<&str> {
         match self.group.as_slice() {
             [group] => Some(group),
             _ => None,
@@ -31,17 +31,17 @@ impl Scope {
     }
 
     /// Whether `--group` names this group, or is not given.
-    pub fn includes(&self, id: &str) -> bool {
+    pub(crate) fn includes(&self, id: &str) -> bool {
         self.group.is_empty() || self.names(id)
     }
 
     /// Whether `--group` names this group.
-    pub fn names(&self, id: &str) -> bool {
+    pub(crate) fn names(&self, id: &str) -> bool {
         self.group.iter().any(|it| it == id)
     }
 
     /// Their IDs, for a change. It fails if some groups cannot be listed.
-    pub fn ids(&self, admin: &mut Admin, kind: KindChoice) -> Outcome<Vec<String>> {
+    pub(crate) fn ids(&self, admin: &mut Admin, kind: KindChoice) -> Outcome<Vec<String>> {
         let mut gaps = Gaps::default();
         let ids = self.available_ids(admin, kind, &mut gaps)?;
         gaps.fail(Ok(()))
@@ -50,7 +50,7 @@ impl Scope {
     }
 
     /// Their IDs, as far as they can be listed.
-    pub fn available_ids(
+    pub(crate) fn available_ids(
         &self,
         admin: &mut Admin,
         kind: KindChoice,

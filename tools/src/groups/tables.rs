@@ -25,7 +25,12 @@ fn table<const N: usize>(rows: impl IntoIterator<Item = [Cell; N]>) -> Table {
 }
 
 /// A row for each partition.
-pub fn offsets(details: &GroupDetails, rows: &[Row], ages: Option<&Ages>, verbose: bool) -> Table {
+pub(crate) fn offsets(
+    details: &GroupDetails,
+    rows: &[Row],
+    ages: Option<&Ages>,
+    verbose: bool,
+) -> Table {
     let is_share = details.kind == GroupKind::Share;
     table(rows.iter().map(|row| {
         let age = ages.and_then(|ages| ages.get(&(row.topic.clone(), row.partition)));
@@ -44,7 +49,7 @@ pub fn offsets(details: &GroupDetails, rows: &[Row], ages: Option<&Ages>, verbos
 }
 
 /// One row for the group.
-pub fn state(details: &GroupDetails, verbose: bool) -> Table {
+pub(crate) fn state(details: &GroupDetails, verbose: bool) -> Table {
     let (group, node) = (&details.group, &details.group.coordinator);
     let is_share = details.kind == GroupKind::Share;
     let epoch = if is_share { "ASSIGNMENT-EPOCH" } else { "TARGET-ASSIGNMENT-EPOCH" };
@@ -59,7 +64,7 @@ pub fn state(details: &GroupDetails, verbose: bool) -> Table {
 }
 
 /// A row for each member.
-pub fn members(details: &GroupDetails, verbose: bool) -> Table {
+pub(crate) fn members(details: &GroupDetails, verbose: bool) -> Table {
     let more = |it: &GroupMember| details.members.get(&it.member_id).cloned().unwrap_or_default();
     let members = details.group.members.iter().map(|member| (member, more(member)));
     if details.kind == GroupKind::Share {

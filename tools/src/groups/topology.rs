@@ -16,7 +16,7 @@ use crate::{
 const SUFFIXES: [&str; 3] = ["-changelog", "-repartition", "-topic"];
 
 /// All partitions of the group's input topics.
-pub fn input_partitions(admin: &mut Admin, group: &str) -> Outcome<Partitions> {
+pub(crate) fn input_partitions(admin: &mut Admin, group: &str) -> Outcome<Partitions> {
     let topics = with_topology(admin, group)?.input_topics;
     partitions(admin, &Vec::from_iter(topics))
 }
@@ -34,7 +34,7 @@ fn with_topology(admin: &mut Admin, group: &str) -> Outcome<GroupDetails> {
 /// The internal topics to delete.
 #[derive(Debug, Args)]
 #[group(multiple = false)]
-pub struct InternalTopics {
+pub(crate) struct InternalTopics {
     /// Also delete this internal topic of a streams group; may be repeated
     #[arg(long, value_name = "TOPIC")]
     delete_internal_topic: Vec<String>,
@@ -46,7 +46,7 @@ pub struct InternalTopics {
 impl InternalTopics {
     /// The chosen topics of `group`. A member may call any topic internal, so only names that Kafka
     /// Streams generates for this group count.
-    pub fn of(&self, admin: &mut Admin, group: &str) -> Outcome<Vec<String>> {
+    pub(crate) fn of(&self, admin: &mut Admin, group: &str) -> Outcome<Vec<String>> {
         if !self.delete_all_internal_topics && self.delete_internal_topic.is_empty() {
             return Ok(Vec::new());
         }
@@ -62,7 +62,7 @@ impl InternalTopics {
 }
 
 /// Deletes `topics`, and names each on standard error.
-pub fn delete_topics(admin: &mut Admin, topics: &[String], gaps: &mut Gaps) {
+pub(crate) fn delete_topics(admin: &mut Admin, topics: &[String], gaps: &mut Gaps) {
     let names = Vec::from_iter(topics.iter().map(String::as_str));
     let results = admin.delete_topics(&names).unwrap_or_else(|error| vec![Err(error); names.len()]);
     for (name, result) in names.iter().zip(results) {

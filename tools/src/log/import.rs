@@ -16,7 +16,7 @@ use crate::{
 /// Offsets and timestamps are preserved, and so are the topic settings in Kafka's metadata log. A
 /// topic without a retention setting there keeps all records. Group offsets are not imported.
 #[derive(Debug, Args)]
-pub struct Import {
+pub(crate) struct Import {
     /// The log.dirs of all Kafka brokers, and metadata.log.dir if it is separate
     #[arg(required = true, value_name = "KAFKA_DIR")]
     sources: Vec<PathBuf>,

@@ -42,7 +42,7 @@ const FIGURES: [(&str, &str); 6] = [
 
 /// The actions on files of partitions.
 #[derive(Debug, Subcommand)]
-pub enum Log {
+pub(crate) enum Log {
     /// Dump segment, index, producer snapshot and checkpoint files
     Dump {
         /// Files from a partition directory, or that directory for all its segments
@@ -70,7 +70,7 @@ pub enum Log {
 
 impl Log {
     /// Runs the command.
-    pub fn run(self) -> Outcome {
+    pub(crate) fn run(self) -> Outcome {
         match self {
             Self::Dump { files, records } => dump(&files, records),
             Self::Import(action) => action.run(),

@@ -33,7 +33,7 @@ use crate::{
 /// The records get new offsets, and the files stay. Running it twice appends them twice. Records
 /// of aborted transactions are left out.
 #[derive(Debug, Args)]
-pub struct Restore {
+pub(crate) struct Restore {
     /// A path that `list` has printed
     directory: PathBuf,
     #[command(flatten)]
@@ -135,7 +135,6 @@ impl Restore {
                         (header.base_offset, with_records(&header, &payload, |_| ()));
                     read.err().map(|it| format!("the batch at offset {offset} is invalid: {it}"))
                 }
-                _ => None,
             };
             let Some(flaw) = flaw else { return Ok(()) };
             if !self.skip_corrupt {

@@ -21,7 +21,7 @@ const SEARCH_LEVELS: usize = 4;
 
 /// Partitions by where they lie.
 #[derive(Debug, Args)]
-pub struct Partitions {
+pub(crate) struct Partitions {
     /// All log directories of a node, their parent, or partition directories; a running broker may
     /// use them
     #[arg(required = true)]

@@ -27,7 +27,7 @@ const COLUMNS: [&str; 7] =
 
 /// The actions on set-aside records.
 #[derive(Debug, Subcommand)]
-pub enum SetAside {
+pub(crate) enum SetAside {
     /// Print the topic, partition, offsets, size and reason of all set-aside records
     List {
         /// Log directories; they may be in use by a running broker

@@ -10,7 +10,7 @@ use crate::json::Json;
 
 /// The value of `millrace.logging.format`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Format {
+pub(crate) enum Format {
     /// `2026-01-31T09:30:00.123Z WARN  message`
     Text,
     /// `{"timestamp":"2026-01-31T09:30:00.123Z","level":"WARN","message":"message"}`

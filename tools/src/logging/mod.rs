@@ -30,7 +30,7 @@ use std::{
 use log_facade::{Level, LevelFilter, Log, Metadata, Record};
 use millrace_engine::{notice, text::escape_controls};
 
-pub use format::Format;
+pub(crate) use format::Format;
 use queue::Queue;
 
 /// The most memory that queued lines may take: several thousand lines.
@@ -42,7 +42,7 @@ const FLUSH_TIMEOUT: Duration = Duration::from_secs(5);
 static LOGGER: OnceLock<Logger> = OnceLock::new();
 
 /// Sends this process's lines to standard error, or to the broker's logger once it has started.
-pub fn install() {
+pub(crate) fn install() {
     if log_facade::set_logger(&Router).is_ok() {
         // `notice` filters by the run-time level. It writes directly until this call.
         log_facade::set_max_level(LevelFilter::Trace);
@@ -90,14 +90,14 @@ struct Logger {
 
 /// The logger of this process.
 #[derive(Clone, Copy)]
-pub struct Logging(&'static Logger);
+pub(crate) struct Logging(&'static Logger);
 
 impl Logging {
     /// Starts the writer thread, and sends all log lines and panic messages through it.
     ///
     /// # Errors
     /// The thread cannot be started, or the process already has a logger.
-    pub fn start(format: Format) -> io::Result<Self> {
+    pub(crate) fn start(format: Format) -> io::Result<Self> {
         let logger = Logger {
             format,
             queue: Queue::new(QUEUE_BYTES),
@@ -117,7 +117,7 @@ impl Logging {
 
     /// Writes a line that scripts may wait for. It is never filtered or dropped. In the text format
     /// it has no timestamp and no level.
-    pub fn announce(self, line: &str) {
+    pub(crate) fn announce(self, line: &str) {
         self.0.queue.push_always(match self.0.format {
             Format::Text => format!("{line}\n"),
             Format::Json => self.0.line(Level::Info, line),
@@ -125,13 +125,13 @@ impl Logging {
     }
 
     /// Queues all further lines even if the queue is full, so that the reason for the exit is kept.
-    pub fn exiting(self) {
+    pub(crate) fn exiting(self) {
         self.0.is_exiting.store(true, Ordering::Relaxed);
     }
 
     /// Writes all further lines without a timestamp, so that the reason for a failed startup looks
     /// like the error of any other command.
-    pub fn startup_failed(self) {
+    pub(crate) fn startup_failed(self) {
         self.0.has_startup_failed.store(true, Ordering::Relaxed);
     }
 }

@@ -12,7 +12,7 @@ use super::budget::lock_decompression;
 
 /// One of [`Batches`].
 #[derive(Clone, Debug)]
-pub struct Batch {
+pub(crate) struct Batch {
     pub header: Header,
     /// Its position in the bytes.
     pub span: Range<usize>,
@@ -20,7 +20,7 @@ pub struct Batch {
 
 /// Whole batches with increasing offsets. The CRCs of v2 batches are not checked.
 #[derive(Debug)]
-pub struct Batches {
+pub(crate) struct Batches {
     bytes: Chain,
     list: Vec<Batch>,
     is_upgraded: bool,
@@ -29,7 +29,7 @@ pub struct Batches {
 impl Batches {
     /// The batches that have offsets from `from` on. They end before a corrupt batch or a change of
     /// format, which the next fetch then starts with. Fails if the first batch is corrupt.
-    pub fn split(records: &Chain, from: i64) -> Result<Self, &'static str> {
+    pub(crate) fn split(records: &Chain, from: i64) -> Result<Self, &'static str> {
         let is_upgraded = is_old_format(records, 0);
         let (mut bytes, mut result) = (records.clone(), Ok(()));
         if is_upgraded {
@@ -47,27 +47,27 @@ impl Batches {
         }
     }
 
-    pub fn list(&self) -> &[Batch] {
+    pub(crate) fn list(&self) -> &[Batch] {
         &self.list
     }
 
     /// The offset after the last batch.
-    pub fn end(&self) -> Option<i64> {
+    pub(crate) fn end(&self) -> Option<i64> {
         self.list.last().map(|batch| batch.header.next_offset().0)
     }
 
     /// Whether they were made from messages of format v0 or v1.
-    pub fn is_upgraded(&self) -> bool {
+    pub(crate) fn is_upgraded(&self) -> bool {
         self.is_upgraded
     }
 
     /// The bytes in `span`, without a copy.
-    pub fn bytes(&self, span: Range<usize>) -> Chain {
+    pub(crate) fn bytes(&self, span: Range<usize>) -> Chain {
         self.bytes.sub(span)
     }
 
     /// The bytes after the header of `batch`.
-    pub fn payload(&self, batch: &Batch) -> Chain {
+    pub(crate) fn payload(&self, batch: &Batch) -> Chain {
         self.bytes(batch.span.start + HEADER_BYTES..batch.span.end)
     }
 }

@@ -16,18 +16,18 @@ const FETCH_BYTES_MAX: usize = 4 << 20;
 const BURST: Duration = Duration::from_millis(250);
 
 /// Locks `mutex`. A panic ends a release build, so poisoning needs no handling.
-pub fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// Lets one thread at a time decompress a batch that may be large.
-pub fn lock_decompression() -> MutexGuard<'static, ()> {
+pub(crate) fn lock_decompression() -> MutexGuard<'static, ()> {
     static DECOMPRESSION: Mutex<()> = Mutex::new(());
     lock(&DECOMPRESSION)
 }
 
 #[derive(Debug)]
-pub struct Budget {
+pub(crate) struct Budget {
     /// Held by the thread that waits for memory, so that small responses cannot starve a large one.
     turn: Mutex<()>,
     used_bytes: Mutex<usize>,
@@ -39,25 +39,25 @@ pub struct Budget {
 
 /// Memory that is in use until this is dropped.
 #[derive(Debug)]
-pub struct Reservation<'a> {
+pub(crate) struct Reservation<'a> {
     budget: &'a Budget,
     bytes: usize,
 }
 
 impl Budget {
-    pub fn new(bytes_per_second: Option<NonZeroUsize>) -> Self {
+    pub(crate) fn new(bytes_per_second: Option<NonZeroUsize>) -> Self {
         let (turn, used_bytes, freed) = Default::default();
         Self { turn, used_bytes, freed, bytes_per_second, paid_at: Mutex::new(Instant::now()) }
     }
 
     /// The size of a fetch at which a stuck thread leaves the other `threads` their memory.
-    pub fn fetch_bytes(&self, threads: usize) -> usize {
+    pub(crate) fn fetch_bytes(&self, threads: usize) -> usize {
         let of_rate = self.bytes_per_second.map_or(usize::MAX, |rate| rate.get() / 4);
         (MEMORY_BYTES.min(of_rate) / threads.max(1)).clamp(FETCH_BYTES_MIN, FETCH_BYTES_MAX)
     }
 
     /// Waits for memory. A thread must not hold another reservation.
-    pub fn reserve(&self, bytes: usize) -> Reservation<'_> {
+    pub(crate) fn reserve(&self, bytes: usize) -> Reservation<'_> {
         let _turn = lock(&self.turn);
         let is_full = |used: &mut usize| *used > 0 && *used + bytes > MEMORY_BYTES;
         let used = self.freed.wait_while(lock(&self.used_bytes), is_full);
@@ -66,7 +66,7 @@ impl Budget {
     }
 
     /// Counts bytes from the source, and returns when the caller may fetch again.
-    pub fn charge(&self, bytes: usize, now: Instant) -> Instant {
+    pub(crate) fn charge(&self, bytes: usize, now: Instant) -> Instant {
         let Some(rate) = self.bytes_per_second.filter(|_| bytes > 0) else { return now };
         let mut paid_at = lock(&self.paid_at);
         let cost = Duration::from_secs_f64(bytes as f64 / rate.get() as f64);

@@ -60,7 +60,7 @@ const PARTITION_BYTES: i64 = 20;
 
 /// Show what cannot be moved and which permissions are missing, without changing anything
 #[derive(Debug, Args)]
-pub struct Check {
+pub(crate) struct Check {
     #[command(flatten)]
     sides: SideFlags,
     #[command(flatten)]
@@ -74,7 +74,7 @@ pub struct Check {
 
 impl Check {
     /// Runs the command.
-    pub fn run(self) -> Outcome {
+    pub(crate) fn run(self) -> Outcome {
         let (sides, selection) = (self.sides.sides()?, self.topics.selection()?);
         let (mut source, mut target) = (sides.source.admin()?, connect_target(&sides.target)?);
         let names = selected(&mut source, &selection)?;
@@ -128,14 +128,14 @@ impl Check {
 }
 
 /// Connects to a cluster that can hold mirrors.
-pub fn connect_target(side: &Side) -> Outcome<Admin> {
+pub(crate) fn connect_target(side: &Side) -> Outcome<Admin> {
     let mut admin = side.admin()?;
     require_support(&mut admin)?;
     Ok(admin)
 }
 
 /// The sorted names of a cluster's selected topics, including named ones that it does not have.
-pub fn selected(admin: &mut Admin, selection: &Selection) -> Outcome<Vec<String>> {
+pub(crate) fn selected(admin: &mut Admin, selection: &Selection) -> Outcome<Vec<String>> {
     let listed = admin
         .fresh_metadata(None)?
         .topics
@@ -148,7 +148,7 @@ pub fn selected(admin: &mut Admin, selection: &Selection) -> Outcome<Vec<String>
 
 /// What is to be moved.
 #[derive(Debug)]
-pub struct Move<'a> {
+pub(crate) struct Move<'a> {
     pub source: &'a Side,
     pub selection: &'a Selection,
     /// The sorted names of the topics.
@@ -159,7 +159,11 @@ pub struct Move<'a> {
 }
 
 /// Examines a move. It tries whatever could fail after the fence.
-pub fn examine(source: &mut Admin, target: &mut Admin, wanted: &Move<'_>) -> Outcome<Report> {
+pub(crate) fn examine(
+    source: &mut Admin,
+    target: &mut Admin,
+    wanted: &Move<'_>,
+) -> Outcome<Report> {
     let names = Vec::from_iter(wanted.names.iter().map(String::as_str));
     let mut report = Report::default();
     if names.is_empty() {
@@ -199,7 +203,7 @@ pub fn examine(source: &mut Admin, target: &mut Admin, wanted: &Move<'_>) -> Out
 }
 
 /// Examines a return to Millrace, whose `target` has the topics already. `side` is `source`.
-pub fn examine_return(
+pub(crate) fn examine_return(
     side: &Side,
     (source, target): (&mut Admin, &mut Admin),
     names: &[&str],
@@ -227,7 +231,7 @@ fn partitions(admin: &mut Admin, names: &[&str]) -> Result<Partitions> {
 
 /// The findings about a move.
 #[derive(Debug, Default)]
-pub struct Report {
+pub(crate) struct Report {
     /// What prevents the move.
     problems: Vec<String>,
     /// What stays behind.
@@ -254,26 +258,26 @@ impl Report {
     }
 
     /// Fails if something prevents the move.
-    pub fn refuse_problems(&self) -> Outcome {
+    pub(crate) fn refuse_problems(&self) -> Outcome {
         if self.problems.is_empty() { Ok(()) } else { Err(Failure::line(self.problems.join("; "))) }
     }
 
     /// The groups of which a warning says that their offsets will differ.
-    pub fn warned_groups(&self) -> &BTreeSet<String> {
+    pub(crate) fn warned_groups(&self) -> &BTreeSet<String> {
         &self.conflicts
     }
 
     /// The warnings without their prefix.
-    pub fn findings(&self) -> &[String] {
+    pub(crate) fn findings(&self) -> &[String] {
         &self.warnings
     }
 
-    pub fn fence(&self) -> &str {
+    pub(crate) fn fence(&self) -> &str {
         &self.fence
     }
 
     /// A line for each thing that stays behind.
-    pub fn warnings(&self) -> impl Iterator<Item = String> {
+    pub(crate) fn warnings(&self) -> impl Iterator<Item = String> {
         let users = (!self.users.is_empty()).then(|| {
             let users = self.users.join(", ");
             format!("SCRAM passwords cannot be copied; run `millrace users set` for {users}")

@@ -20,11 +20,11 @@ const PARTITIONS_PER_COMMIT: usize = 500;
 const REASON_CHARS_MAX: usize = 500;
 
 /// A topic and a partition.
-pub type Key = (Arc<str>, i32);
+pub(crate) type Key = (Arc<str>, i32);
 
 /// The progress of one partition. Times are in ms since the Unix epoch, and 0 means never.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Checkpoint {
+pub(crate) struct Checkpoint {
     /// All offsets below this one are committed on the target, and came from one source log.
     pub offset: i64,
     /// The source's leader epoch of the batch that ends at `offset`.
@@ -47,7 +47,7 @@ pub struct Checkpoint {
 impl Checkpoint {
     /// Takes what is newer in another mirror's checkpoint, unless that has a higher offset or its
     /// times lie after `now_ms`.
-    pub fn absorb(&mut self, other: &Self, now_ms: i64) {
+    pub(crate) fn absorb(&mut self, other: &Self, now_ms: i64) {
         if other.offset > self.offset || other.seen_ms.max(other.safe_ms) > now_ms {
             return;
         }
@@ -94,12 +94,12 @@ impl Checkpoint {
 }
 
 /// A name that changes if the topic is copied again, or from another source.
-pub fn copy_name(topic: &MirroredTopic) -> Arc<str> {
+pub(crate) fn copy_name(topic: &MirroredTopic) -> Arc<str> {
     format!("{:x}/{}", u128::from_be_bytes(topic.id.0), topic.mirror.first_epoch.0).into()
 }
 
 /// The checkpoints of the topics in `mirrors`.
-pub fn read(target: &mut Admin, mirrors: &Mirrors) -> Outcome<BTreeMap<Key, Checkpoint>> {
+pub(crate) fn read(target: &mut Admin, mirrors: &Mirrors) -> Outcome<BTreeMap<Key, Checkpoint>> {
     if mirrors.topics.is_empty() {
         return Ok(BTreeMap::new());
     }
@@ -111,7 +111,7 @@ pub fn read(target: &mut Admin, mirrors: &Mirrors) -> Outcome<BTreeMap<Key, Chec
 }
 
 /// Stores checkpoints, each with its [`copy_name`].
-pub fn write(target: &mut Admin, checkpoints: &[(Key, Arc<str>, Checkpoint)]) -> Outcome {
+pub(crate) fn write(target: &mut Admin, checkpoints: &[(Key, Arc<str>, Checkpoint)]) -> Outcome {
     for some in checkpoints.chunks(PARTITIONS_PER_COMMIT) {
         let offsets =
             some.iter().map(|(key, copy, it)| (key.clone(), it.encode(copy))).collect_map();

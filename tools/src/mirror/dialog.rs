@@ -15,18 +15,18 @@ use crate::{
 const NAMES_SHOWN: usize = 10;
 
 /// Prints a line. A reader that has gone must not end the command while writes are paused.
-pub fn say(line: impl AsRef<str>) {
+pub(crate) fn say(line: impl AsRef<str>) {
     let mut output = Output::new();
     let _unread = output.escaped_line(line.as_ref()).and_then(|()| output.flush());
 }
 
 /// Prints indented lines.
-pub fn list(lines: impl IntoIterator<Item = String>) {
+pub(crate) fn list(lines: impl IntoIterator<Item = String>) {
     lines.into_iter().for_each(|line| say(format!("  {line}")));
 }
 
 /// The first few of `names`, and the number of the others.
-pub fn some_of(names: impl IntoIterator<Item = impl ToString>) -> String {
+pub(crate) fn some_of(names: impl IntoIterator<Item = impl ToString>) -> String {
     let mut names = names.into_iter();
     let shown = joined(&mut names.by_ref().take(NAMES_SHOWN).map(|it| it.to_string()));
     with_rest(shown, names.count())
@@ -45,11 +45,11 @@ fn with_rest(shown: String, rest: usize) -> String {
 
 /// The steps of a command.
 #[derive(Debug)]
-pub struct Steps(pub &'static [&'static str]);
+pub(crate) struct Steps(pub &'static [&'static str]);
 
 impl Steps {
     /// Prints them all, and asks whether to go on unless `is_confirmed`.
-    pub fn confirm(&self, is_confirmed: bool) -> Outcome {
+    pub(crate) fn confirm(&self, is_confirmed: bool) -> Outcome {
         say("Plan:");
         list((1..).zip(self.0).map(|(number, step)| format!("{number}. {step}")));
         if is_confirmed {
@@ -59,7 +59,7 @@ impl Steps {
     }
 
     /// Says that a step starts. The first has the number 1.
-    pub fn start(&self, number: usize) {
+    pub(crate) fn start(&self, number: usize) {
         say(format!("step {number} of {}: {}", self.0.len(), self.0[number - 1]));
         hold(&format!("step-{number}"));
     }
@@ -67,19 +67,19 @@ impl Steps {
 
 /// Decides the pauses of one wait, when to report it, and when to give up. It reads no clock.
 #[derive(Debug)]
-pub struct Waiting {
+pub(crate) struct Waiting {
     start: Duration,
     timeout: Duration,
     next_report: Duration,
 }
 
 impl Waiting {
-    pub fn new(start: Duration, timeout: Duration) -> Self {
+    pub(crate) fn new(start: Duration, timeout: Duration) -> Self {
         Self { start, timeout, next_report: Duration::from_secs(1) }
     }
 
     /// Returns a line to say, if one is due, and the pause before the next attempt.
-    pub fn pause(
+    pub(crate) fn pause(
         &mut self,
         awaited: &str,
         now: Duration,
@@ -97,7 +97,7 @@ impl Waiting {
 }
 
 /// Calls `attempt` until it has a value. Until then it returns what it is waiting for.
-pub fn wait<T>(
+pub(crate) fn wait<T>(
     timeout: Duration,
     mut attempt: impl FnMut() -> Outcome<Result<T, String>>,
 ) -> Outcome<T> {
@@ -114,13 +114,16 @@ pub fn wait<T>(
 }
 
 /// For [`wait`]: done if there are no `names`, and otherwise waiting for `what` and them.
-pub fn none_of(what: &str, names: impl IntoIterator<Item = impl ToString>) -> Result<(), String> {
+pub(crate) fn none_of(
+    what: &str,
+    names: impl IntoIterator<Item = impl ToString>,
+) -> Result<(), String> {
     let mut names = names.into_iter().peekable();
     if names.peek().is_none() { Ok(()) } else { Err(format!("{what}: {}", some_of(names))) }
 }
 
 /// Adds `advice` to a failure's line.
-pub fn advised(failure: Failure, advice: &str) -> Failure {
+pub(crate) fn advised(failure: Failure, advice: &str) -> Failure {
     match failure {
         Failure::Line(line) => Failure::Line(format!("{line}; {advice}")),
         other => other,
@@ -128,7 +131,7 @@ pub fn advised(failure: Failure, advice: &str) -> Failure {
 }
 
 /// Lets a test hold a debug build at `place`, to kill it exactly there.
-pub fn hold(place: &str) {
+pub(crate) fn hold(place: &str) {
     if is_planted(&format!("hold-at-{place}")) {
         say("held");
         thread::sleep(Duration::from_secs(600));

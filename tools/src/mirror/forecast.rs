@@ -26,7 +26,10 @@ const TIERING: [&str; 3] =
     ["remote.storage.enable", "confluent.tier.enable", "redpanda.remote.write"];
 
 /// A line about the partitions in which a transaction stays open.
-pub fn long_transactions(source: &mut Admin, partitions: &Partitions) -> Result<Option<String>> {
+pub(crate) fn long_transactions(
+    source: &mut Admin,
+    partitions: &Partitions,
+) -> Result<Option<String>> {
     let (mut ends, start) =
         (source.partition_ends(partitions, End::HighWatermark)?, Instant::now());
     loop {
@@ -44,7 +47,7 @@ pub fn long_transactions(source: &mut Admin, partitions: &Partitions) -> Result<
 }
 
 /// A line with the size of each topic that only the source keeps in a bucket.
-pub fn tiered_topics(
+pub(crate) fn tiered_topics(
     (source, target): (&mut Admin, &mut Admin),
     names: &[&str],
     partitions: &Partitions,

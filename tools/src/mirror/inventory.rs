@@ -13,16 +13,16 @@ use super::{checkpoints::Key, selection::Selection};
 use crate::failure::{Failure, Outcome};
 
 /// What the operator can do about a copy that cannot continue.
-pub const COPY_AGAIN: &str = "to copy the topic again, delete it on the target";
+pub(crate) const COPY_AGAIN: &str = "to copy the topic again, delete it on the target";
 
 /// Why a former copy does not follow its source, and what the operator can do.
-pub const MOVED_AWAY: &str = "the writes have moved back or on, so the target's topic is read-only \
-    and gets no new records; after a return to Millrace, `mirror run` makes it follow again; \
-    otherwise delete it on the target to copy it again, once that move is done";
+pub(crate) const MOVED_AWAY: &str = "the writes have moved back or on, so the target's topic is \
+    read-only and gets no new records; after a return to Millrace, `mirror run` makes it follow \
+    again; otherwise delete it on the target to copy it again, once that move is done";
 
 /// The status of a selected topic on the target.
 #[derive(Clone, Debug)]
-pub enum TopicStatus<'a> {
+pub(crate) enum TopicStatus<'a> {
     /// Only the source has it.
     Absent(&'a TopicInfo),
     /// It is or was copied from this source.
@@ -37,7 +37,7 @@ pub enum TopicStatus<'a> {
 
 impl<'a> TopicStatus<'a> {
     /// The target's topic, if it came from this source.
-    pub fn copy(&self) -> Option<&'a MirroredTopic> {
+    pub(crate) fn copy(&self) -> Option<&'a MirroredTopic> {
         match self {
             Self::Mirrored(it) | Self::Deleted(it) | Self::Recreated(it) => Some(it),
             Self::Absent(_) | Self::Blocked(_) => None,
@@ -45,7 +45,7 @@ impl<'a> TopicStatus<'a> {
     }
 
     /// Why the topic cannot be copied.
-    pub fn problem(&self) -> Option<String> {
+    pub(crate) fn problem(&self) -> Option<String> {
         match self {
             Self::Absent(_) | Self::Mirrored(_) => None,
             Self::Deleted(_) => Some(
@@ -64,7 +64,7 @@ impl<'a> TopicStatus<'a> {
 
 /// The metadata of both clusters.
 #[derive(Debug)]
-pub struct Inventory {
+pub(crate) struct Inventory {
     target: Cluster,
     mirrors: Mirrors,
     source: Option<Cluster>,
@@ -72,20 +72,20 @@ pub struct Inventory {
 
 impl Inventory {
     /// Reads the target's part. The order keeps a topic that is being created from looking wrong.
-    pub fn of_target(target: &mut Admin) -> Result<Self> {
+    pub(crate) fn of_target(target: &mut Admin) -> Result<Self> {
         let cluster = target.fresh_metadata(None)?;
         Ok(Self { target: cluster, mirrors: target.describe_mirrors()?, source: None })
     }
 
     /// Reads both parts.
-    pub fn of(source: &mut Admin, target: &mut Admin) -> Outcome<Self> {
+    pub(crate) fn of(source: &mut Admin, target: &mut Admin) -> Outcome<Self> {
         let mut inventory = Self::of_target(target).map_err(|it| it.during("target"))?;
         inventory.add_source(source)?;
         Ok(inventory)
     }
 
     /// Reads the source's part.
-    pub fn add_source(&mut self, source: &mut Admin) -> Outcome {
+    pub(crate) fn add_source(&mut self, source: &mut Admin) -> Outcome {
         let cluster = source.fresh_metadata(None).map_err(|it| it.during("source"))?;
         if cluster.cluster_id == self.target.cluster_id {
             return Err(Failure::line(
@@ -96,26 +96,29 @@ impl Inventory {
         Ok(())
     }
 
-    pub fn source(&self) -> Option<&Cluster> {
+    pub(crate) fn source(&self) -> Option<&Cluster> {
         self.source.as_ref()
     }
 
-    pub fn target(&self) -> &Cluster {
+    pub(crate) fn target(&self) -> &Cluster {
         &self.target
     }
 
-    pub fn mirrors(&self) -> &Mirrors {
+    pub(crate) fn mirrors(&self) -> &Mirrors {
         &self.mirrors
     }
 
     /// The source's cluster ID, if its part was read.
-    pub fn source_id(&self) -> Option<&str> {
+    pub(crate) fn source_id(&self) -> Option<&str> {
         self.source.as_ref().map(|it| it.cluster_id.as_deref().unwrap_or_default())
     }
 
     /// The selected topics of the source, and the copies that came from it. Without the source's
     /// part, these are all selected copies.
-    pub fn topics<'a>(&'a self, selection: &'a Selection) -> BTreeMap<&'a str, TopicStatus<'a>> {
+    pub(crate) fn topics<'a>(
+        &'a self,
+        selection: &'a Selection,
+    ) -> BTreeMap<&'a str, TopicStatus<'a>> {
         let originals = self.source.iter().flat_map(|it| it.topics.values());
         let originals = originals.filter(|it| !it.internal).map(|it| &it.name);
         let copies = self.mirrors.topics.iter().filter(|(_, copy)| {
@@ -127,12 +130,12 @@ impl Inventory {
     }
 
     /// The number of partitions that `topic` has on the source.
-    pub fn source_partitions(&self, topic: &str) -> i32 {
+    pub(crate) fn source_partitions(&self, topic: &str) -> i32 {
         self.original(topic).map_or(0, |it| it.partitions.len().try_into().unwrap_or(i32::MAX))
     }
 
     /// The partitions that `topic` has on the source or as a copy. There is at least one.
-    pub fn keys(&self, topic: &str) -> impl Iterator<Item = Key> + use<> {
+    pub(crate) fn keys(&self, topic: &str) -> impl Iterator<Item = Key> + use<> {
         let copied = self.mirrors.topics.get(topic).map_or(1, |it| it.partitions);
         let name = Arc::<str>::from(topic);
         (0..copied.max(self.source_partitions(topic))).map(move |index| (name.clone(), index))
@@ -174,7 +177,7 @@ impl Inventory {
 }
 
 /// The names of those partitions of `topics` that have no leader.
-pub fn leaderless(cluster: &Cluster, topics: &[&str]) -> Vec<String> {
+pub(crate) fn leaderless(cluster: &Cluster, topics: &[&str]) -> Vec<String> {
     let topics = topics.iter().filter_map(|it| cluster.topics.get(*it));
     let partitions = topics.flat_map(|topic| topic.partitions.iter().map(|it| (&topic.name, it)));
     let unled = partitions.filter(|it| !cluster.brokers.contains_key(&it.1.leader));
@@ -182,14 +185,14 @@ pub fn leaderless(cluster: &Cluster, topics: &[&str]) -> Vec<String> {
 }
 
 /// Whether the source's topic is not the one that was copied.
-pub fn is_recreated(theirs: &TopicInfo, ours: &MirroredTopic) -> bool {
+pub(crate) fn is_recreated(theirs: &TopicInfo, ours: &MirroredTopic) -> bool {
     let ids =
         [theirs.topic_id, ours.mirror.source.as_ref().map_or(TopicId::NONE, |it| it.topic_id)];
     ids[0] != ids[1] && !ids.contains(&TopicId::NONE)
 }
 
 /// Why a copy from the cluster `expected` does not continue.
-pub fn other_cluster(expected: &str, found: &str) -> String {
+pub(crate) fn other_cluster(expected: &str, found: &str) -> String {
     format!(
         "the copy is from cluster ID {expected}, but the source has cluster ID {found}; \
          check --from"
@@ -197,7 +200,7 @@ pub fn other_cluster(expected: &str, found: &str) -> String {
 }
 
 /// Fails unless `target` can have mirrored topics.
-pub fn require_support(target: &mut Admin) -> Outcome {
+pub(crate) fn require_support(target: &mut Admin) -> Outcome {
     Err(Failure::line(match target.mirror_support()? {
         MirrorSupport::Ready => return Ok(()),
         MirrorSupport::AfterUpgrade => {
@@ -208,7 +211,7 @@ pub fn require_support(target: &mut Admin) -> Outcome {
 }
 
 /// For each of `topics`, its `delete.retention.ms` if it is compacted.
-pub fn tombstone_retentions(
+pub(crate) fn tombstone_retentions(
     admin: &mut Admin,
     topics: &[&str],
 ) -> Result<BTreeMap<String, Result<Option<i64>>>> {

@@ -14,7 +14,7 @@ use super::{checkpoints::Key, inventory::Inventory, selection::Selection, sync::
 const MARKERS_MAX: i64 = 1_000;
 
 /// A message for each selected partition that has such records. Fails if one cannot be checked.
-pub fn find(
+pub(crate) fn find(
     source: &mut Admin,
     inventory: &Inventory,
     selection: &Selection,

@@ -30,7 +30,7 @@ use crate::failure::Outcome;
 
 /// The subcommands of `millrace mirror`.
 #[derive(Debug, Subcommand)]
-pub enum Mirror {
+pub(crate) enum Mirror {
     Check(check::Check),
     Run(run::Run),
     Status(status::Status),
@@ -41,7 +41,7 @@ pub enum Mirror {
 
 impl Mirror {
     /// Runs the subcommand.
-    pub fn run(self) -> Outcome {
+    pub(crate) fn run(self) -> Outcome {
         match self {
             Self::Check(command) => command.run(),
             Self::Run(command) => command.run(),

@@ -10,12 +10,12 @@ use millrace_net::client::{
 use super::dialog::some_of;
 
 /// A topic's replication factor. A partition that is being reassigned has more replicas.
-pub fn count(topic: &TopicInfo) -> usize {
+pub(crate) fn count(topic: &TopicInfo) -> usize {
     topic.partitions.iter().map(|it| it.replicas.len()).min().unwrap_or(0)
 }
 
 /// The target's `default.replication.factor`, or 1 if this user may not read it.
-pub fn default_factor(target: &mut Admin, cluster: &Cluster) -> usize {
+pub(crate) fn default_factor(target: &mut Admin, cluster: &Cluster) -> usize {
     let mut read = || {
         let broker = Resource::Broker(*cluster.brokers.keys().next()?);
         let entries = target.describe_configs(&broker, Some(&["default.replication.factor"]));
@@ -26,7 +26,7 @@ pub fn default_factor(target: &mut Admin, cluster: &Cluster) -> usize {
 
 /// A line for the topics whose copies have fewer replicas than on the source, or will be created
 /// with fewer. `factor` is `--replication-factor`.
-pub fn shortfalls(
+pub(crate) fn shortfalls(
     (source, target): (&Cluster, &Cluster),
     names: &[&str],
     factor: Option<i16>,

@@ -42,7 +42,7 @@ const LAST_SAVE: Duration = Duration::from_secs(3);
 
 /// Copy topics continuously, with their offsets, settings, ACLs, quotas and group offsets
 #[derive(Debug, Args)]
-pub struct Run {
+pub(crate) struct Run {
     #[command(flatten)]
     sides: SideFlags,
     #[command(flatten)]
@@ -58,7 +58,7 @@ pub struct Run {
 
 impl Run {
     /// Runs until a signal arrives or, with `--exit-at-end`, until all is copied.
-    pub fn run(self) -> Outcome {
+    pub(crate) fn run(self) -> Outcome {
         let (sides, selection) = (self.sides.sides()?, self.topics.selection()?);
         let mut reporter = Reporter { started_ms: now_ms(), ..Reporter::default() };
         let mut follower = Follower::start(&sides, selection, self.options, self.scope)?;

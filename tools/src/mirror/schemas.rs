@@ -20,10 +20,10 @@ use crate::{failure::Outcome, schemas::unsupported_in};
 const READ_TIME: Duration = Duration::from_secs(30);
 
 /// What to do about a topic that cannot be mirrored.
-pub const ADVICE: &str = "copy its schemas with `millrace schemas import --from URL`";
+pub(crate) const ADVICE: &str = "copy its schemas with `millrace schemas import --from URL`";
 
 /// The warning about a topic that is not selected.
-pub fn left_out() -> String {
+pub(crate) fn left_out() -> String {
     format!(
         "{SCHEMAS_TOPIC} is left out, and records cannot be read without their schemas; \
          select it, or {ADVICE}"
@@ -31,7 +31,7 @@ pub fn left_out() -> String {
 }
 
 /// The warning about what the source's topic has, and the built-in registry can only serve.
-pub fn unsupported(source: &Side) -> Option<String> {
+pub(crate) fn unsupported(source: &Side) -> Option<String> {
     match read(source) {
         Ok(found) => {
             let what = "Millrace's schema registry serves these, but registers and enforces none";

@@ -31,11 +31,11 @@ const VENDORS: [&str; 8] = [
 ];
 
 /// The error for a selection that matches nothing.
-pub const NO_TOPIC: &str = "no topic is selected; check --from, --include and --exclude";
+pub(crate) const NO_TOPIC: &str = "no topic is selected; check --from, --include and --exclude";
 
 /// The flags that select topics.
 #[derive(Clone, Debug, Args)]
-pub struct TopicFlags {
+pub(crate) struct TopicFlags {
     /// Topic to work on; repeat it for several [default: all except internal and vendors' topics]
     #[arg(long, value_name = "NAME", value_delimiter = ',')]
     topic: Vec<String>,
@@ -49,7 +49,7 @@ pub struct TopicFlags {
 
 impl TopicFlags {
     /// Fails if `--topic` names a topic that cannot be selected.
-    pub fn selection(&self) -> Outcome<Selection> {
+    pub(crate) fn selection(&self) -> Outcome<Selection> {
         let selection = Selection {
             takes_all: self.topic.is_empty() && self.include.is_none(),
             takes_vendors: false,
@@ -70,7 +70,7 @@ impl TopicFlags {
 
 /// A set of topic names, including those of topics that do not exist yet.
 #[derive(Clone, Debug)]
-pub struct Selection {
+pub(crate) struct Selection {
     takes_all: bool,
     /// Whether `takes_all` includes vendors' topics.
     takes_vendors: bool,
@@ -81,18 +81,18 @@ pub struct Selection {
 
 impl Selection {
     /// Exactly these topics.
-    pub fn of(names: impl IntoIterator<Item = impl AsRef<str>>) -> Self {
+    pub(crate) fn of(names: impl IntoIterator<Item = impl AsRef<str>>) -> Self {
         let named = names.into_iter().map(|name| name.as_ref().to_owned()).collect();
         Self { takes_all: false, takes_vendors: false, named, include: None, exclude: None }
     }
 
     /// The same, but without leaving out vendors' topics.
-    pub fn with_vendors(&self) -> Self {
+    pub(crate) fn with_vendors(&self) -> Self {
         Self { takes_vendors: true, ..self.clone() }
     }
 
     /// Whether `topic` is selected. An internal topic never is.
-    pub fn contains(&self, topic: &str) -> bool {
+    pub(crate) fn contains(&self, topic: &str) -> bool {
         let matches = |it: &Option<Pattern>| it.as_ref().is_some_and(|it| it.takes(topic));
         let is_vendors = VENDORS.iter().any(|it| topic.starts_with(it))
             && !topic.starts_with("_confluent-ksql-");
@@ -103,7 +103,7 @@ impl Selection {
     }
 
     /// The topics that are selected by name, and so must exist.
-    pub fn named(&self) -> &[String] {
+    pub(crate) fn named(&self) -> &[String] {
         &self.named
     }
 }

@@ -23,7 +23,7 @@ use crate::{
 #[derive(Clone, Debug, Args)]
 #[command(group(ArgGroup::new("source").required(true).multiple(true)))]
 #[command(group(ArgGroup::new("target").required(true).multiple(true)))]
-pub struct SideFlags {
+pub(crate) struct SideFlags {
     /// Comma-separated bootstrap brokers of the source cluster
     #[arg(long, value_name = "HOST:PORT", group = "source")]
     from: Option<String>,
@@ -46,26 +46,26 @@ pub struct SideFlags {
 
 impl SideFlags {
     /// The cluster of `--from`.
-    pub fn source(&self) -> Outcome<Side> {
+    pub(crate) fn source(&self) -> Outcome<Side> {
         let bootstrap = Bootstrap::explicit(self.from.clone(), self.from_profile.clone());
         Side::new("--from", &bootstrap, self.from_config.as_deref())
     }
 
     /// The cluster of `--to`.
-    pub fn target(&self) -> Outcome<Side> {
+    pub(crate) fn target(&self) -> Outcome<Side> {
         let bootstrap = Bootstrap::explicit(self.to.clone(), self.to_profile.clone());
         Side::new("--to", &bootstrap, self.to_config.as_deref())
     }
 
     /// Both clusters.
-    pub fn sides(&self) -> Outcome<Sides> {
+    pub(crate) fn sides(&self) -> Outcome<Sides> {
         Ok(Sides { source: self.source()?, target: self.target()? })
     }
 }
 
 /// How to reach one cluster. It displays as its bootstrap servers.
 #[derive(Clone, Debug)]
-pub struct Side {
+pub(crate) struct Side {
     flag: &'static str,
     config: ClientConfig,
     security: ClientSecurity,
@@ -81,17 +81,17 @@ impl Side {
     }
 
     /// The client settings.
-    pub fn config(&self) -> &ClientConfig {
+    pub(crate) fn config(&self) -> &ClientConfig {
         &self.config
     }
 
     /// How a client logs in.
-    pub fn security(&self) -> &ClientSecurity {
+    pub(crate) fn security(&self) -> &ClientSecurity {
         &self.security
     }
 
     /// The same cluster, with no timeout above `timeout_ms`.
-    pub fn with_timeout(&self, timeout_ms: u64) -> Self {
+    pub(crate) fn with_timeout(&self, timeout_ms: u64) -> Self {
         let mut side = self.clone();
         for limit in [
             &mut side.config.default_api_timeout_ms,
@@ -104,44 +104,44 @@ impl Side {
     }
 
     /// The same cluster, with timeouts that leave a call time to try another broker.
-    pub fn with_short_timeouts(&self) -> Self {
+    pub(crate) fn with_short_timeouts(&self) -> Self {
         let mut side = self.with_timeout(10_000);
         side.config.default_api_timeout_ms = self.config.default_api_timeout_ms.min(30_000);
         side
     }
 
     /// The same cluster, which then refuses group offsets of topics that are not being copied.
-    pub fn only_while_copying(&self) -> Self {
+    pub(crate) fn only_while_copying(&self) -> Self {
         let mut side = self.clone();
         side.config.client_id.push_str(COPYING_CLIENT_SUFFIX);
         side
     }
 
     /// Connects to one of its brokers.
-    pub fn connect(&self, address: &str) -> Result<Connection, ClientError> {
+    pub(crate) fn connect(&self, address: &str) -> Result<Connection, ClientError> {
         Connection::open(address, &self.config, &self.security)
     }
 
     /// Links for the requests that the admin client lacks. They connect at their first use.
-    pub fn links(&self) -> Links {
+    pub(crate) fn links(&self) -> Links {
         Links::secured(self.config.clone(), &self.security)
     }
 
     /// Connects an admin client that reports long retries on standard error.
-    pub fn admin(&self) -> Outcome<Admin> {
+    pub(crate) fn admin(&self) -> Outcome<Admin> {
         let mut admin = self.quiet_admin()?;
         admin.on_long_retry(report_retry);
         Ok(admin)
     }
 
     /// Whether a broker responds, if only to refuse the login.
-    pub fn responds(&self) -> bool {
+    pub(crate) fn responds(&self) -> bool {
         let admin = Admin::connect_secured(self.config.clone(), &self.security);
         admin.err().is_none_or(|it| it.is_authentication_failure())
     }
 
     /// Connects an admin client that prints nothing.
-    pub fn quiet_admin(&self) -> Outcome<Admin> {
+    pub(crate) fn quiet_admin(&self) -> Outcome<Admin> {
         let admin = Admin::connect_secured(self.config.clone(), &self.security);
         Ok(admin.map_err(|error| error.during(self.flag))?)
     }
@@ -155,7 +155,7 @@ impl fmt::Display for Side {
 
 /// The two clusters.
 #[derive(Clone, Debug)]
-pub struct Sides {
+pub(crate) struct Sides {
     /// The cluster that is read.
     pub source: Side,
     /// The cluster that gets the copy.
@@ -164,7 +164,7 @@ pub struct Sides {
 
 impl Sides {
     /// The opposite direction.
-    pub fn swapped(&self) -> Self {
+    pub(crate) fn swapped(&self) -> Self {
         Self { source: self.target.clone(), target: self.source.clone() }
     }
 }

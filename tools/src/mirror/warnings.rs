@@ -15,17 +15,17 @@ const QUIET: Duration = Duration::from_secs(60);
 const CAUSES_MAX: usize = 100;
 
 /// Prints a line that may have a broker's text on standard error.
-pub fn warn(text: &str) {
+pub(crate) fn warn(text: &str) {
     millrace_engine::notice!("millrace: {}", escape_controls(text));
 }
 
 /// Reports errors that are retried.
 #[derive(Debug, Default)]
-pub struct Retries(Mutex<HashMap<String, Instant>>);
+pub(crate) struct Retries(Mutex<HashMap<String, Instant>>);
 
 impl Retries {
     /// Says that `action` failed, unless the same cause was reported recently.
-    pub fn report(&self, action: &str, cause: &impl ToString) {
+    pub(crate) fn report(&self, action: &str, cause: &impl ToString) {
         let (mut reported, cause) = (lock(&self.0), cause.to_string());
         reported.retain(|_, at| at.elapsed() < QUIET);
         if reported.len() < CAUSES_MAX && !reported.contains_key(&cause) {
@@ -36,7 +36,7 @@ impl Retries {
 }
 
 /// Joins the neighbouring partitions of a topic that have the same text, and names them.
-pub fn grouped(texts: &BTreeMap<Key, String>) -> Vec<(String, &str)> {
+pub(crate) fn grouped(texts: &BTreeMap<Key, String>) -> Vec<(String, &str)> {
     let texts = Vec::from_iter(texts);
     let runs = texts.chunk_by(|(a, x), (b, y)| a.0 == b.0 && a.1 + 1 == b.1 && x == y);
     Vec::from_iter(runs.map(|run| {
@@ -50,7 +50,7 @@ pub fn grouped(texts: &BTreeMap<Key, String>) -> Vec<(String, &str)> {
 }
 
 /// `1 topic` or `2 topics`.
-pub fn counted(count: impl ToString, noun: &str) -> String {
+pub(crate) fn counted(count: impl ToString, noun: &str) -> String {
     let count = count.to_string();
     format!("{count} {noun}{}", if count == "1" { "" } else { "s" })
 }

@@ -11,7 +11,7 @@ use crate::{
 };
 
 #[derive(Debug, Args)]
-pub struct Encoding {
+pub(crate) struct Encoding {
     /// Read each value as JSON, and encode it with this schema of the registry
     #[arg(long, value_name = "SUBJECT[:VERSION]")]
     schema: Option<Named>,
@@ -29,10 +29,10 @@ pub struct Encoding {
 
 /// The encoders of keys and of values. Without one, a field is sent as it is.
 #[derive(Default)]
-pub struct Encoders([Option<Encoder>; 2]);
+pub(crate) struct Encoders([Option<Encoder>; 2]);
 
 impl Encoding {
-    pub fn load(
+    pub(crate) fn load(
         &self,
         bootstrap: &Bootstrap,
         file: Option<&Path>,
@@ -52,7 +52,7 @@ impl Encoding {
 
 impl Encoders {
     /// Whether `line` is blank, and so cannot be meant as a record.
-    pub fn skips(&self, line: &[u8]) -> bool {
+    pub(crate) fn skips(&self, line: &[u8]) -> bool {
         self.0[1].is_some() && line.trim_ascii().is_empty()
     }
 
@@ -63,7 +63,11 @@ impl Encoders {
     }
 
     /// The encoded key and value of the line `number`. `None` leaves a field as it is.
-    pub fn encode(&self, fields: [Option<&[u8]>; 2], number: u64) -> Outcome<[Option<Vec<u8>>; 2]> {
+    pub(crate) fn encode(
+        &self,
+        fields: [Option<&[u8]>; 2],
+        number: u64,
+    ) -> Outcome<[Option<Vec<u8>>; 2]> {
         let encode = |at: usize, part: &str| {
             let encoded = self.0[at].as_ref().zip(fields[at]).map(|(it, json)| it.encode(json));
             encoded.transpose().map_err(|why| {

@@ -4,7 +4,7 @@ use crate::failure::{Failure, Outcome};
 
 /// What the lines of the input hold.
 #[derive(Clone, Debug, Default)]
-pub struct Layout {
+pub(crate) struct Layout {
     /// Between key and value; `None`: lines are values.
     pub key_separator: Option<String>,
     /// Between headers and what follows; `None`: lines have no headers.
@@ -16,11 +16,11 @@ pub struct Layout {
 }
 
 /// A header, its value possibly null.
-pub type Header<'a> = (&'a [u8], Option<&'a [u8]>);
+pub(crate) type Header<'a> = (&'a [u8], Option<&'a [u8]>);
 
 /// The parts of a record, borrowed from its line.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Parts<'a> {
+pub(crate) struct Parts<'a> {
     /// The key; `None` is null.
     pub key: Option<&'a [u8]>,
     /// The value; `None` is null.
@@ -31,7 +31,7 @@ pub struct Parts<'a> {
 
 impl Layout {
     /// Takes line number `number` (from 1) apart.
-    pub fn parse<'a>(&self, line: &'a [u8], number: u64) -> Outcome<Parts<'a>> {
+    pub(crate) fn parse<'a>(&self, line: &'a [u8], number: u64) -> Outcome<Parts<'a>> {
         let mut rest = line;
         let mut parts = Parts::default();
         if let Some(delimiter) = &self.headers_delimiter {

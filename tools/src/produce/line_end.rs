@@ -4,7 +4,7 @@ use clap::ValueEnum;
 
 /// The byte sequences that end a line.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub enum LineEnd {
+pub(crate) enum LineEnd {
     /// LF only; every CR is part of a record
     Lf,
     /// LF or CRLF
@@ -15,7 +15,7 @@ pub enum LineEnd {
 
 impl LineEnd {
     /// The lines of `input`, which ends at its first LF or at the end of all input.
-    pub fn split(self, input: &[u8]) -> impl Iterator<Item = &[u8]> {
+    pub(crate) fn split(self, input: &[u8]) -> impl Iterator<Item = &[u8]> {
         let ends: &[&[u8]] = match self {
             Self::Lf => &[b"\n"],
             Self::Crlf => &[b"\r\n", b"\n"],

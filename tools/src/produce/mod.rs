@@ -4,7 +4,7 @@
 mod encoding;
 mod line;
 mod line_end;
-pub mod tally;
+pub(crate) mod tally;
 
 use std::{
     io::{self, BufRead},
@@ -34,7 +34,7 @@ use crate::{
 
 /// Send each line of standard input as a record
 #[derive(Debug, Args)]
-pub struct Produce {
+pub(crate) struct Produce {
     #[command(flatten)]
     bootstrap: Bootstrap,
     /// Topic name
@@ -103,7 +103,7 @@ pub struct Produce {
 
 impl Produce {
     /// Runs the command.
-    pub fn run(mut self) -> Outcome {
+    pub(crate) fn run(mut self) -> Outcome {
         if self.timeout_ms.is_some() {
             return Err(Failure::line(
                 "produce has no --timeout-ms; to limit how long a record may take, pass \

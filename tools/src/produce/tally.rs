@@ -21,7 +21,7 @@ use crate::failure::{Failure, Outcome};
 const SHOW_EVERY: Duration = Duration::from_millis(200);
 
 /// Counters that the producer's threads add to.
-pub struct Tally {
+pub(crate) struct Tally {
     sent: AtomicU64,
     delivered: AtomicU64,
     failed: AtomicU64,
@@ -33,7 +33,7 @@ pub struct Tally {
 
 impl Tally {
     /// Counts from zero; shows progress if standard error is a terminal and the input is none.
-    pub fn start() -> Arc<Self> {
+    pub(crate) fn start() -> Arc<Self> {
         let tally = Arc::new(Self {
             sent: AtomicU64::new(0),
             delivered: AtomicU64::new(0),
@@ -56,24 +56,24 @@ impl Tally {
     }
 
     /// A record is about to be sent.
-    pub fn began(&self) {
+    pub(crate) fn began(&self) {
         self.sent.fetch_add(1, Ordering::Relaxed);
     }
 
     /// A record arrived.
-    pub fn delivered(&self) {
+    pub(crate) fn delivered(&self) {
         self.delivered.fetch_add(1, Ordering::Relaxed);
     }
 
     /// A record did not arrive.
-    pub fn failed(&self, error: &ClientError) {
+    pub(crate) fn failed(&self, error: &ClientError) {
         self.failed.fetch_add(1, Ordering::Relaxed);
         let mut first = self.first_error.lock().unwrap_or_else(PoisonError::into_inner);
         first.get_or_insert_with(|| error.clone());
     }
 
     /// A record's fate.
-    pub fn take(&self, result: &Result<RecordMetadata>) {
+    pub(crate) fn take(&self, result: &Result<RecordMetadata>) {
         match result {
             Ok(_) => self.delivered(),
             Err(error) => self.failed(error),
@@ -81,12 +81,12 @@ impl Tally {
     }
 
     /// Whether any record has failed.
-    pub fn has_failures(&self) -> bool {
+    pub(crate) fn has_failures(&self) -> bool {
         self.failed.load(Ordering::Relaxed) > 0
     }
 
     /// Whether the first failure was a refused login or permission, which later records share.
-    pub fn is_denied(&self) -> bool {
+    pub(crate) fn is_denied(&self) -> bool {
         if !self.has_failures() {
             return false;
         }
@@ -103,7 +103,7 @@ impl Tally {
     }
 
     /// Ends the progress line; an error when a record failed. `explain` adds the cause to it.
-    pub fn finish(&self, explain: impl Fn(ClientError) -> ClientError) -> Outcome {
+    pub(crate) fn finish(&self, explain: impl Fn(ClientError) -> ClientError) -> Outcome {
         self.over.store(true, Ordering::Relaxed);
         if self.shows {
             let _lost = writeln!(io::stderr(), "\r{}", self.line());

@@ -12,11 +12,11 @@ use super::{file::ProfileFile, profile::Profile};
 use crate::failure::{Failure, Outcome};
 
 /// The environment variable that overrides the current profile.
-pub const VARIABLE: &str = "MILLRACE_PROFILE";
+pub(crate) const VARIABLE: &str = "MILLRACE_PROFILE";
 
 /// The flags that choose a profile.
 #[derive(Clone, Debug, Args)]
-pub struct ProfileChoice {
+pub(crate) struct ProfileChoice {
     /// Connect with this profile [default: $MILLRACE_PROFILE or the current profile, unless the
     /// command has an address or --command-config]
     #[arg(long, value_name = "NAME")]
@@ -31,13 +31,13 @@ pub struct ProfileChoice {
 
 impl ProfileChoice {
     /// The profile of this name, or none.
-    pub fn only(profile: Option<String>) -> Self {
+    pub(crate) fn only(profile: Option<String>) -> Self {
         Self { no_profile: profile.is_none(), profile, chosen: OnceCell::new() }
     }
 
     /// The profile of `--profile`, or else the default one if the command `takes_default`. If
     /// neither applies, the file is not read.
-    pub fn get(&self, takes_default: bool) -> Outcome<Option<&Profile>> {
+    pub(crate) fn get(&self, takes_default: bool) -> Outcome<Option<&Profile>> {
         if self.profile.is_none() && (self.no_profile || !takes_default) {
             return Ok(None);
         }
@@ -55,7 +55,7 @@ impl ProfileChoice {
     }
 
     /// Warns if there is a default profile, for a command that goes to `servers` without it.
-    pub fn warn_if_passed_over(&self, servers: &str) {
+    pub(crate) fn warn_if_passed_over(&self, servers: &str) {
         if let Some(profile) = find(None).ok().flatten().filter(|_| !self.no_profile) {
             let name = profile.name();
             millrace_engine::notice!(
@@ -67,13 +67,13 @@ impl ProfileChoice {
 }
 
 /// The name in the environment variable.
-pub fn of_environment() -> Option<String> {
+pub(crate) fn of_environment() -> Option<String> {
     let name = env::var_os(VARIABLE).filter(|name| !name.is_empty())?;
     Some(name.to_string_lossy().into_owned())
 }
 
 /// The profile of this name, or else that of the environment variable, or else the current one.
-pub fn find(name: Option<&str>) -> Outcome<Option<Profile>> {
+pub(crate) fn find(name: Option<&str>) -> Outcome<Option<Profile>> {
     if let Some(name) = name {
         return ProfileFile::locate()?.read()?.get(name).cloned().map(Some);
     }

@@ -13,14 +13,14 @@ const HEADER: &str = "# Connection profiles. `millrace profiles` rewrites this f
 
 /// All profiles, and the name of the current one.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub struct Contents {
+pub(crate) struct Contents {
     current: Option<String>,
     profiles: BTreeMap<String, Profile>,
 }
 
 impl Contents {
     /// The error is one line. It never quotes the text, which holds secrets.
-    pub fn parse(text: &str) -> Result<Self, String> {
+    pub(crate) fn parse(text: &str) -> Result<Self, String> {
         let table: Table = text.parse().map_err(|error: toml::de::Error| {
             let before = text.bytes().take(error.span().map_or(0, |span| span.start));
             let line = 1 + before.filter(|byte| *byte == b'\n').count();
@@ -49,7 +49,7 @@ impl Contents {
         Ok(contents)
     }
 
-    pub fn text(&self) -> String {
+    pub(crate) fn text(&self) -> String {
         let profiles = self.profiles.values().map(|profile| {
             let settings = profile.settings().map(|(name, it)| (name.to_owned(), it.into()));
             (profile.name().to_owned(), Value::Table(settings.collect()))
@@ -60,15 +60,15 @@ impl Contents {
         format!("{HEADER}{table}")
     }
 
-    pub fn current(&self) -> Option<&str> {
+    pub(crate) fn current(&self) -> Option<&str> {
         self.current.as_deref()
     }
 
-    pub fn all(&self) -> impl Iterator<Item = &Profile> {
+    pub(crate) fn all(&self) -> impl Iterator<Item = &Profile> {
         self.profiles.values()
     }
 
-    pub fn get(&self, name: &str) -> Outcome<&Profile> {
+    pub(crate) fn get(&self, name: &str) -> Outcome<&Profile> {
         self.profiles.get(name).ok_or_else(|| {
             let names: Vec<_> = self.all().map(Profile::name).collect();
             let advice = match names.is_empty() {
@@ -79,18 +79,18 @@ impl Contents {
         })
     }
 
-    pub fn insert(&mut self, profile: Profile) {
+    pub(crate) fn insert(&mut self, profile: Profile) {
         self.profiles.insert(profile.name().to_owned(), profile);
     }
 
-    pub fn set_current(&mut self, name: Option<&str>) -> Outcome {
+    pub(crate) fn set_current(&mut self, name: Option<&str>) -> Outcome {
         name.map(|name| self.get(name)).transpose()?;
         self.current = name.map(str::to_owned);
         Ok(())
     }
 
     /// Returns whether it was the current profile.
-    pub fn remove(&mut self, name: &str) -> Outcome<bool> {
+    pub(crate) fn remove(&mut self, name: &str) -> Outcome<bool> {
         self.get(name)?;
         self.profiles.remove(name);
         Ok(self.current.take_if(|current| current == name).is_some())

@@ -19,7 +19,7 @@ use crate::{
 
 /// Save the address and credentials of a cluster under a name
 #[derive(Debug, Args)]
-pub struct Create {
+pub(crate) struct Create {
     /// Name of the profile
     name: String,
     /// Comma-separated bootstrap brokers [default: bootstrap.servers in --command-config]

@@ -22,12 +22,12 @@ const LOCK_WAIT_MAX: Duration = Duration::from_secs(30);
 
 /// The user's profile file, which need not exist.
 #[derive(Debug)]
-pub struct ProfileFile {
+pub(crate) struct ProfileFile {
     path: PathBuf,
 }
 
 impl ProfileFile {
-    pub fn locate() -> Outcome<Self> {
+    pub(crate) fn locate() -> Outcome<Self> {
         let absolute = |name| env::var_os(name).map(PathBuf::from).filter(|it| it.is_absolute());
         let base = absolute("XDG_CONFIG_HOME").or_else(|| Some(absolute("HOME")?.join(".config")));
         let base = base.ok_or_else(|| {
@@ -36,20 +36,20 @@ impl ProfileFile {
         Ok(Self { path: base.join("millrace/profiles.toml") })
     }
 
-    pub fn path(&self) -> &Path {
+    pub(crate) fn path(&self) -> &Path {
         &self.path
     }
 
     /// Whether this user has no such file. That includes a home directory that is closed to the
     /// user, as after `sudo -u`.
-    pub fn is_absent(&self) -> bool {
+    pub(crate) fn is_absent(&self) -> bool {
         fs::symlink_metadata(&self.path).is_err_and(|error| {
             use ErrorKind::{NotADirectory, NotFound, PermissionDenied};
             matches!(error.kind(), NotFound | NotADirectory | PermissionDenied)
         })
     }
 
-    pub fn read(&self) -> Outcome<Contents> {
+    pub(crate) fn read(&self) -> Outcome<Contents> {
         if self.is_absent() {
             return Ok(Contents::default());
         }
@@ -69,7 +69,7 @@ impl ProfileFile {
     }
 
     /// Reads, changes and replaces the file, under a lock. After a failure it is as before.
-    pub fn update<T>(&self, change: impl FnOnce(&mut Contents) -> Outcome<T>) -> Outcome<T> {
+    pub(crate) fn update<T>(&self, change: impl FnOnce(&mut Contents) -> Outcome<T>) -> Outcome<T> {
         // A link to the file stays a link.
         let target = fs::canonicalize(&self.path).unwrap_or_else(|_| self.path.clone());
         let directory = lock(target.parent().expect("an absolute path of a file"));

@@ -9,11 +9,11 @@ mod create;
 mod file;
 mod profile;
 
-pub use choice::{ProfileChoice, VARIABLE};
+pub(crate) use choice::{ProfileChoice, VARIABLE};
 use clap::Subcommand;
 use file::ProfileFile;
 use millrace_net::client::security::PROTOCOL;
-pub use profile::{LOGIN, Profile, REGISTRY_SETTINGS, SERVERS, TRUSTSTORE, URL};
+pub(crate) use profile::{LOGIN, Profile, REGISTRY_SETTINGS, SERVERS, TRUSTSTORE, URL};
 
 use crate::{
     failure::{Failure, Outcome},
@@ -24,7 +24,7 @@ use crate::{
 
 /// The actions on profiles.
 #[derive(Debug, Subcommand)]
-pub enum Profiles {
+pub(crate) enum Profiles {
     Create(create::Create),
     /// List the profiles, and mark the one that commands use
     List {
@@ -59,7 +59,7 @@ pub enum Profiles {
 
 impl Profiles {
     /// Runs the command.
-    pub fn run(self) -> Outcome {
+    pub(crate) fn run(self) -> Outcome {
         let file = ProfileFile::locate()?;
         let text = match self {
             Self::List { json } => return list(&file, json),

@@ -13,33 +13,33 @@ use millrace_net::client::{
 use crate::failure::{Failure, Outcome};
 
 /// The setting that every profile has.
-pub const SERVERS: &str = "bootstrap.servers";
+pub(crate) const SERVERS: &str = "bootstrap.servers";
 
 /// The address of a schema registry. These three have the names of Confluent's clients.
-pub const URL: &str = "schema.registry.url";
+pub(crate) const URL: &str = "schema.registry.url";
 
 /// `USER:PASSWORD` for that registry.
-pub const LOGIN: &str = "basic.auth.user.info";
+pub(crate) const LOGIN: &str = "basic.auth.user.info";
 
 /// A PEM file with the authorities of its certificate.
-pub const TRUSTSTORE: &str = "schema.registry.ssl.truststore.location";
+pub(crate) const TRUSTSTORE: &str = "schema.registry.ssl.truststore.location";
 
 /// The settings that are not for a Kafka client.
-pub const REGISTRY_SETTINGS: [&str; 3] = [URL, LOGIN, TRUSTSTORE];
+pub(crate) const REGISTRY_SETTINGS: [&str; 3] = [URL, LOGIN, TRUSTSTORE];
 
 const NAME_BYTES_MAX: usize = 64;
 
 /// A profile with a valid name, a valid address and only connection settings. Settings of producers
 /// and consumers are left out, so that no `group.id` or `acks` applies unnoticed.
 #[derive(Clone, PartialEq, Eq)]
-pub struct Profile {
+pub(crate) struct Profile {
     name: String,
     settings: BTreeMap<String, String>,
 }
 
 impl Profile {
     /// The error is one line without secrets.
-    pub fn new(name: &str, settings: BTreeMap<String, String>) -> Result<Self, String> {
+    pub(crate) fn new(name: &str, settings: BTreeMap<String, String>) -> Result<Self, String> {
         let is_plain = |letter: char| letter.is_ascii_alphanumeric() || "._-".contains(letter);
         let starts_well = name.starts_with(|letter: char| letter.is_ascii_alphanumeric());
         if !starts_well || name.len() > NAME_BYTES_MAX || !name.chars().all(is_plain) {
@@ -62,15 +62,15 @@ impl Profile {
         self.security().check_protocol()
     }
 
-    pub fn name(&self) -> &str {
+    pub(crate) fn name(&self) -> &str {
         &self.name
     }
 
-    pub fn servers(&self) -> &str {
+    pub(crate) fn servers(&self) -> &str {
         self.settings.get(SERVERS).map_or("", String::as_str)
     }
 
-    pub fn get(&self, name: &str) -> Option<&str> {
+    pub(crate) fn get(&self, name: &str) -> Option<&str> {
         self.settings.get(name).map(String::as_str)
     }
 
@@ -91,7 +91,7 @@ impl Profile {
     }
 
     /// Sets the address and the other settings that are not about security.
-    pub fn apply(&self, config: &mut ClientConfig) -> Result<(), ClientError> {
+    pub(crate) fn apply(&self, config: &mut ClientConfig) -> Result<(), ClientError> {
         for (name, value) in self.settings().filter(|it| !ClientSecurity::is_setting(it.0)) {
             if !REGISTRY_SETTINGS.contains(&name) && !config.set_if_known(name, value)? {
                 return Err(ClientError::invalid(format!(
@@ -105,7 +105,7 @@ impl Profile {
     /// Adds the security settings that `own` lacks. If the command has any SASL setting, of the
     /// profile's login only the mechanism is added. Another token endpoint, for example, must not
     /// get the profile's secret.
-    pub fn add_security(&self, own: &mut SecuritySettings, has_own_sasl: bool) {
+    pub(crate) fn add_security(&self, own: &mut SecuritySettings, has_own_sasl: bool) {
         let has_mechanism = own.iter().any(|(name, _)| name.starts_with("sasl.mechanism"));
         for (name, value) in self.security().iter() {
             let is_replaced = match name.strip_prefix("sasl.") {
@@ -120,7 +120,7 @@ impl Profile {
     }
 
     /// Fails if the profile has TLS or SASL settings, and `servers` has an address that it lacks.
-    pub fn check_destination(&self, servers: &str) -> Outcome {
+    pub(crate) fn check_destination(&self, servers: &str) -> Outcome {
         if self.security().iter().all(|(_, value)| value.eq_ignore_ascii_case("PLAINTEXT")) {
             return Ok(());
         }

@@ -20,7 +20,7 @@ const DEFAULT_URL: &str = "http://localhost:8081";
 
 /// The flags of a command that talks only to a registry.
 #[derive(Debug, Args)]
-pub struct Address {
+pub(crate) struct Address {
     /// URL of the registry, or several with commas [default: schema.registry.url of the profile,
     /// or http://localhost:8081]
     #[arg(long, value_name = "URL")]
@@ -34,7 +34,7 @@ pub struct Address {
 }
 
 impl Address {
-    pub fn connect(&self) -> Outcome<Registry> {
+    pub(crate) fn connect(&self) -> Outcome<Registry> {
         let profile = self.profile.get(self.registry.is_none() && self.command_config.is_none())?;
         connect(self.registry.as_deref(), self.command_config.as_deref(), profile, true)
     }
@@ -42,7 +42,7 @@ impl Address {
 
 /// The sources are, weakest first: the profile, the file and `url`. Without any, the default is
 /// used if the command `is_local`. Another cluster's records must not get the IDs of a local one.
-pub fn connect(
+pub(crate) fn connect(
     url: Option<&str>,
     file: Option<&Path>,
     profile: Option<&Profile>,

@@ -15,7 +15,7 @@ use super::{Encoder, Named, Registry, records::KEPT_MAX};
 /// A codec, or why a schema gives none. A failure is kept too, so that no reply waits for it again.
 type Found = Arc<Result<Codec, String>>;
 
-pub struct BenchSchemas(Mutex<State>);
+pub(crate) struct BenchSchemas(Mutex<State>);
 
 struct State {
     registry: Registry,
@@ -23,7 +23,7 @@ struct State {
 }
 
 impl BenchSchemas {
-    pub fn new(registry: Registry) -> Self {
+    pub(crate) fn new(registry: Registry) -> Self {
         Self(Mutex::new(State { registry, codecs: HashMap::new() }))
     }
 

@@ -17,7 +17,7 @@ use crate::failure::{Failure, Outcome};
 
 /// Copy all schemas of another registry, with their IDs, versions and compatibility levels
 #[derive(Debug, Args)]
-pub struct Import {
+pub(crate) struct Import {
     #[command(flatten)]
     address: Address,
     /// URL of the registry to copy
@@ -46,7 +46,7 @@ struct Contents {
 }
 
 impl Import {
-    pub fn run(self) -> Outcome {
+    pub(crate) fn run(self) -> Outcome {
         let mut target = self.address.connect()?;
         let contents = Contents::read(&mut connect(
             Some(&self.from),

@@ -6,7 +6,7 @@ mod import;
 mod records;
 mod registry;
 mod submit;
-pub mod worker;
+pub(crate) mod worker;
 
 use clap::{Args, Subcommand};
 use millrace_net::client::registry::escape;
@@ -16,7 +16,7 @@ use self::{
     address::Address,
     registry::{items, text_of, type_of, version_path},
 };
-pub use self::{
+pub(crate) use self::{
     address::connect,
     for_bench::BenchSchemas,
     records::{Decoder, Encoder},
@@ -31,7 +31,7 @@ use crate::{
 
 /// The actions on schemas.
 #[derive(Debug, Subcommand)]
-pub enum Schemas {
+pub(crate) enum Schemas {
     /// List the subjects with their latest versions, or all versions of one subject
     List(List),
     /// Print a schema
@@ -49,7 +49,7 @@ pub enum Schemas {
 
 /// Which versions to list.
 #[derive(Debug, Args)]
-pub struct List {
+pub(crate) struct List {
     #[command(flatten)]
     address: Address,
     /// List all versions of this subject
@@ -64,7 +64,7 @@ pub struct List {
 
 /// Which schema to print.
 #[derive(Debug, Args)]
-pub struct Get {
+pub(crate) struct Get {
     #[command(flatten)]
     address: Address,
     /// Subject, with the version unless it is the latest
@@ -80,7 +80,7 @@ pub struct Get {
 
 /// What to delete.
 #[derive(Debug, Args)]
-pub struct Delete {
+pub(crate) struct Delete {
     #[command(flatten)]
     address: Address,
     /// Subject, with a version to delete only that
@@ -93,7 +93,7 @@ pub struct Delete {
 
 /// The settings to show or change.
 #[derive(Debug, Args)]
-pub struct Config {
+pub(crate) struct Config {
     #[command(flatten)]
     address: Address,
     /// Subject [default: the whole registry]
@@ -114,7 +114,7 @@ pub struct Config {
 
 impl Schemas {
     /// Runs the command.
-    pub fn run(self) -> Outcome {
+    pub(crate) fn run(self) -> Outcome {
         match self {
             Self::List(action) => action.run(),
             Self::Get(action) => action.run(),
@@ -267,7 +267,7 @@ impl Config {
 }
 
 /// What Millrace's registry cannot continue of a `version` of `subject`.
-pub fn unsupported_in(subject: &str, version: &Value) -> Option<String> {
+pub(crate) fn unsupported_in(subject: &str, version: &Value) -> Option<String> {
     let has = |name: &str| {
         version[name].as_object().is_some_and(|it| it.values().any(|it| !it.is_null()))
     };

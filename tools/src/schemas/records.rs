@@ -19,13 +19,17 @@ use crate::failure::{Failure, Outcome};
 pub(super) const KEPT_MAX: usize = 1_000;
 
 /// Turns JSON into the keys or the values of one schema.
-pub struct Encoder {
+pub(crate) struct Encoder {
     id: i32,
     codec: Codec,
 }
 
 impl Encoder {
-    pub fn new(registry: &mut Registry, named: &Named, message: Option<&str>) -> Outcome<Self> {
+    pub(crate) fn new(
+        registry: &mut Registry,
+        named: &Named,
+        message: Option<&str>,
+    ) -> Outcome<Self> {
         let (schema, source) = registry.source(&named.path())??;
         let unusable = |why: &str| Failure::line(format!("subject {}: {why}", named.subject));
         let id = schema["id"].as_i64().and_then(|it| it.try_into().ok());
@@ -38,7 +42,7 @@ impl Encoder {
     }
 
     /// The error says why `json` does not fit the schema.
-    pub fn encode(&self, json: &[u8]) -> Result<Vec<u8>, String> {
+    pub(crate) fn encode(&self, json: &[u8]) -> Result<Vec<u8>, String> {
         let json = str::from_utf8(json).map_err(|_| "it is not UTF-8")?;
         Ok(Frame::encode(self.id, &self.codec.encode(json)?))
     }
@@ -51,7 +55,7 @@ impl fmt::Debug for Encoder {
 }
 
 /// Turns keys and values into JSON.
-pub struct Decoder(RefCell<State>);
+pub(crate) struct Decoder(RefCell<State>);
 
 struct State {
     registry: Registry,
@@ -75,19 +79,19 @@ impl PartialEq for Decoder {
 impl Eq for Decoder {}
 
 impl Decoder {
-    pub fn new(registry: Registry) -> Self {
+    pub(crate) fn new(registry: Registry) -> Self {
         Self(RefCell::new(State { registry, codecs: HashMap::new(), warnings: HashSet::new() }))
     }
 
     /// `None` if the key is to be printed as it is. Keys are often plain text, so a key without a
     /// schema gets no warning. It fails only if the registry cannot be used.
-    pub fn key(&self, record: &RecordView<'_>) -> Result<Option<String>, String> {
+    pub(crate) fn key(&self, record: &RecordView<'_>) -> Result<Option<String>, String> {
         Frame::of_key(record)
             .map_or(Ok(None), |it| self.0.borrow_mut().decode(record, "key", Some(it)))
     }
 
     /// The same for the value.
-    pub fn value(&self, record: &RecordView<'_>) -> Result<Option<String>, String> {
+    pub(crate) fn value(&self, record: &RecordView<'_>) -> Result<Option<String>, String> {
         let decode = |_| self.0.borrow_mut().decode(record, "value", Frame::of_value(record));
         record.value.map_or(Ok(None), decode)
     }

@@ -14,7 +14,7 @@ const REFERENCES_MAX: usize = 1_000;
 
 /// `SUBJECT` or `SUBJECT:VERSION`, as it is typed.
 #[derive(Clone, Debug)]
-pub struct Named {
+pub(crate) struct Named {
     pub subject: String,
     /// A number, or `latest`.
     pub version: Option<String>,
@@ -39,18 +39,18 @@ impl FromStr for Named {
 
 impl Named {
     /// The path of the version, which is the latest unless it names another.
-    pub fn path(&self) -> String {
+    pub(crate) fn path(&self) -> String {
         version_path(&self.subject, self.version.as_deref().unwrap_or("latest"))
     }
 }
 
-pub fn version_path(subject: &str, version: impl fmt::Display) -> String {
+pub(crate) fn version_path(subject: &str, version: impl fmt::Display) -> String {
     format!("/subjects/{}/versions/{version}", escape(subject))
 }
 
 /// What a registry has refused.
 #[derive(Debug)]
-pub struct Refusal {
+pub(crate) struct Refusal {
     pub status: u16,
     message: String,
 }
@@ -68,29 +68,29 @@ impl fmt::Display for Refusal {
 }
 
 #[derive(Debug)]
-pub struct Registry(RegistryClient);
+pub(crate) struct Registry(RegistryClient);
 
 /// A field that is text, or else nothing.
-pub fn text_of<'a>(json: &'a Value, name: &str) -> &'a str {
+pub(crate) fn text_of<'a>(json: &'a Value, name: &str) -> &'a str {
     json[name].as_str().unwrap_or_default()
 }
 
 /// The items of an array, or else none.
-pub fn items(json: &Value) -> &[Value] {
+pub(crate) fn items(json: &Value) -> &[Value] {
     json.as_array().map_or(&[], Vec::as_slice)
 }
 
-pub fn type_of(schema: &Value) -> &str {
+pub(crate) fn type_of(schema: &Value) -> &str {
     schema["schemaType"].as_str().unwrap_or("AVRO")
 }
 
 impl Registry {
-    pub fn new(client: RegistryClient) -> Self {
+    pub(crate) fn new(client: RegistryClient) -> Self {
         Self(client)
     }
 
     /// The outer error is for a registry that cannot be used at the moment.
-    pub fn ask(
+    pub(crate) fn ask(
         &mut self,
         method: &str,
         target: &str,
@@ -120,16 +120,16 @@ impl Registry {
         }
     }
 
-    pub fn call(&mut self, method: &str, target: &str, body: &Value) -> Outcome<Value> {
+    pub(crate) fn call(&mut self, method: &str, target: &str, body: &Value) -> Outcome<Value> {
         Ok(self.ask(method, target, body)??)
     }
 
-    pub fn get(&mut self, target: &str) -> Outcome<Value> {
+    pub(crate) fn get(&mut self, target: &str) -> Outcome<Value> {
         self.call("GET", target, &Value::Null)
     }
 
     /// `None` if the registry does not have it.
-    pub fn find(&mut self, target: &str) -> Outcome<Option<Value>> {
+    pub(crate) fn find(&mut self, target: &str) -> Outcome<Option<Value>> {
         match self.ask("GET", target, &Value::Null)? {
             Err(refusal) if refusal.status == 404 => Ok(None),
             result => Ok(Some(result?)),
@@ -137,7 +137,7 @@ impl Registry {
     }
 
     /// The schema at `target`, and the same with all that it refers to.
-    pub fn source(&mut self, target: &str) -> Outcome<Result<(Value, Source), Refusal>> {
+    pub(crate) fn source(&mut self, target: &str) -> Outcome<Result<(Value, Source), Refusal>> {
         let schema = match self.ask("GET", target, &Value::Null)? {
             Ok(schema) => schema,
             Err(refusal) => return Ok(Err(refusal)),
@@ -148,7 +148,7 @@ impl Registry {
     }
 
     /// The codec that reads the records of `id`, or why that schema gives none.
-    pub fn codec(&mut self, id: SchemaId) -> Outcome<Result<Codec, String>> {
+    pub(crate) fn codec(&mut self, id: SchemaId) -> Outcome<Result<Codec, String>> {
         let kind = if matches!(id, SchemaId::Guid(_)) { "guids" } else { "ids" };
         let found = self.source(&format!("/schemas/{kind}/{id}"))?;
         Ok(found.map_err(|it| it.to_string()).and_then(|it| Codec::for_reading(&it.1)))

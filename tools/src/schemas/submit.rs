@@ -18,7 +18,7 @@ const TYPES: [(&str, &str); 3] = [("avsc", "AVRO"), ("proto", "PROTOBUF"), ("jso
 
 /// A schema for a subject.
 #[derive(Debug, Args)]
-pub struct Submit {
+pub(crate) struct Submit {
     #[command(flatten)]
     address: Address,
     /// Subject, such as orders-value for the values of the topic orders
@@ -39,7 +39,7 @@ pub struct Submit {
 }
 
 impl Submit {
-    pub fn register(&self) -> Outcome {
+    pub(crate) fn register(&self) -> Outcome {
         let (mut registry, path) =
             (self.address.connect()?, format!("/subjects/{}", escape(&self.subject)));
         let body = self.body(&mut registry)?;
@@ -54,7 +54,7 @@ impl Submit {
         }
     }
 
-    pub fn check(&self) -> Outcome {
+    pub(crate) fn check(&self) -> Outcome {
         let (mut registry, subject) = (self.address.connect()?, &self.subject);
         let body = self.body(&mut registry)?;
         let path = format!("/compatibility/subjects/{}/versions", escape(subject));

@@ -12,12 +12,12 @@ const FLAG: &str = "--schema-worker";
 const NICE: i32 = 10;
 
 /// A package upgrade replaces the program's file while the broker runs, but not this link.
-pub fn command() -> WorkerCommand {
+pub(crate) fn command() -> WorkerCommand {
     WorkerCommand::new("/proc/self/exe".into(), vec![FLAG.into()])
 }
 
 /// Serves jobs until the broker closes the socket, if `arguments` are those of a worker.
-pub fn run_if_asked(arguments: &[OsString]) -> Option<ExitCode> {
+pub(crate) fn run_if_asked(arguments: &[OsString]) -> Option<ExitCode> {
     let [_, flag, memory_bytes, job_seconds] = arguments else { return None };
     let number = |text: &OsString| text.to_str()?.parse().ok().filter(|_| flag == FLAG);
     let served = serve(number(memory_bytes)?, number(job_seconds)?);

@@ -6,7 +6,7 @@ use super::{
 };
 
 /// All of them.
-pub const TOOLS: &[Tool] = &[ACLS];
+pub(crate) const TOOLS: &[Tool] = &[ACLS];
 
 const THROUGH_A_BROKER: &str = "use --bootstrap-server; the brokers store the ACLs";
 

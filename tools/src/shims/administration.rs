@@ -7,7 +7,7 @@ use super::tool::{
 use crate::bootstrap::ANY_BROKER;
 
 /// What tools take that ask a cluster something.
-pub const CLIENT: &[Flag] = &[
+pub(crate) const CLIENT: &[Flag] = &[
     same("bootstrap-server"),
     same("command-config"),
     // Of before Kafka 4, and still in many scripts.
@@ -16,7 +16,7 @@ pub const CLIENT: &[Flag] = &[
 ];
 
 /// All of them.
-pub const TOOLS: &[Tool] = &[
+pub(crate) const TOOLS: &[Tool] = &[
     TOPICS,
     CONFIGS,
     CLIENT_METRICS,

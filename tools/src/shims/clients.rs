@@ -6,7 +6,7 @@ use super::tool::{
 };
 
 /// All of them.
-pub const TOOLS: &[Tool] = &[
+pub(crate) const TOOLS: &[Tool] = &[
     CONSOLE_PRODUCER,
     CONSOLE_CONSUMER,
     CONSOLE_SHARE_CONSUMER,

@@ -29,7 +29,7 @@ const MARK_WITHIN_BYTES: u64 = 512;
 
 /// Scripts named as Kafka's.
 #[derive(Debug, Subcommand)]
-pub enum Shims {
+pub(crate) enum Shims {
     /// Write wrapper scripts with the names of Kafka's tools, so that existing scripts keep working
     Install(Install),
     /// List the supported Kafka tools and the millrace command that each one runs
@@ -38,7 +38,7 @@ pub enum Shims {
 
 /// Write wrapper scripts with the names of Kafka's tools, so that existing scripts keep working
 #[derive(Debug, Args)]
-pub struct Install {
+pub(crate) struct Install {
     /// Directory for the scripts, such as /usr/local/bin; created if missing
     #[arg(value_name = "DIR")]
     dir: PathBuf,
@@ -53,7 +53,7 @@ pub struct Install {
 
 impl Shims {
     /// Runs the command.
-    pub fn run(self) -> Outcome {
+    pub(crate) fn run(self) -> Outcome {
         match self {
             Self::Install(action) => action.run(),
             Self::List => list(),

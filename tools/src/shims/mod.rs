@@ -16,7 +16,7 @@ mod translate;
 
 use std::ffi::OsString;
 
-pub use install::Shims;
+pub(crate) use install::Shims;
 use tool::{Effect, Flag, Takes, Tool, Words};
 
 use crate::{
@@ -42,19 +42,19 @@ fn tool_of(arguments: &[OsString]) -> Option<&'static Tool> {
 }
 
 /// Whether a command line runs one of Kafka's tools.
-pub fn is_script(arguments: &[OsString]) -> bool {
+pub(crate) fn is_script(arguments: &[OsString]) -> bool {
     tool_of(arguments).is_some()
 }
 
 /// Whether a command line runs one of Kafka's tools that retries its first connection.
-pub fn waits_for_startup(arguments: &[OsString]) -> bool {
+pub(crate) fn waits_for_startup(arguments: &[OsString]) -> bool {
     tool_of(arguments).is_some_and(|tool| tool.waits)
 }
 
 /// The command line for our own commands to read: `arguments` as they are or, where the first of
 /// them is the name of a tool of Kafka's, what they mean. `None` where they asked about the tool,
 /// which is answered then.
-pub fn translated(arguments: Vec<OsString>) -> Outcome<Option<Vec<OsString>>> {
+pub(crate) fn translated(arguments: Vec<OsString>) -> Outcome<Option<Vec<OsString>>> {
     let Some(tool) = tool_of(&arguments) else { return Ok(Some(arguments)) };
     let failure = |text: String| Failure::line(format!("{}: {text}", tool.name));
     let mut typed = Vec::new();
@@ -80,7 +80,7 @@ pub fn translated(arguments: Vec<OsString>) -> Outcome<Option<Vec<OsString>>> {
 }
 
 /// The command line of ours for one that runs `kafka-server-start`, or `None` for any other.
-pub fn server_start(arguments: &[String]) -> Option<Vec<String>> {
+pub(crate) fn server_start(arguments: &[String]) -> Option<Vec<String>> {
     let [program, name, typed @ ..] = arguments else { return None };
     if name.strip_suffix(".sh").unwrap_or(name) != server::SERVER_START.name {
         return None;

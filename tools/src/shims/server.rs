@@ -5,12 +5,12 @@ use super::tool::{
 };
 
 /// All of them.
-pub const TOOLS: &[Tool] = &[SERVER_START, SERVER_STOP, STORAGE];
+pub(crate) const TOOLS: &[Tool] = &[SERVER_START, SERVER_STOP, STORAGE];
 
 const NO_JVM: &str = "omit it; Millrace does not run on a JVM";
 
 /// `kafka-server-start`.
-pub const SERVER_START: Tool = Tool {
+pub(crate) const SERVER_START: Tool = Tool {
     name: "kafka-server-start",
     command: &["serve"],
     // The file of settings.

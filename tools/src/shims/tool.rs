@@ -2,7 +2,7 @@
 
 /// One of Kafka's tools.
 #[derive(Debug)]
-pub struct Tool {
+pub(crate) struct Tool {
     /// Its name, without `.sh`.
     pub name: &'static str,
     /// The command that answers; a flag or a word may add to it.
@@ -20,7 +20,7 @@ pub struct Tool {
 }
 
 /// A tool that has nothing, for others to differ from.
-pub const PLAIN: Tool = Tool {
+pub(crate) const PLAIN: Tool = Tool {
     name: "",
     command: &[],
     words: Words::None,
@@ -32,7 +32,7 @@ pub const PLAIN: Tool = Tool {
 
 /// What arguments without dashes are.
 #[derive(Debug)]
-pub enum Words {
+pub(crate) enum Words {
     /// There are none.
     None,
     /// Names of actions, each as a flag that takes nothing.
@@ -43,7 +43,7 @@ pub enum Words {
 
 /// One flag of a tool.
 #[derive(Debug)]
-pub struct Flag {
+pub(crate) struct Flag {
     /// Its name, without dashes.
     pub name: &'static str,
     /// What stands behind it.
@@ -54,7 +54,7 @@ pub struct Flag {
 
 /// What stands behind a flag.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Takes {
+pub(crate) enum Takes {
     /// Nothing.
     Nothing,
     /// A value.
@@ -67,7 +67,7 @@ pub enum Takes {
 
 /// What becomes of a flag.
 #[derive(Debug)]
-pub enum Effect {
+pub(crate) enum Effect {
     /// It chooses what to do: this stands behind the tool's command.
     Chooses(&'static [&'static str]),
     /// It is the flag of ours with this name.
@@ -86,12 +86,12 @@ pub enum Effect {
 
 impl Tool {
     /// Its flags.
-    pub fn flags(&self) -> impl Iterator<Item = &'static Flag> {
+    pub(crate) fn flags(&self) -> impl Iterator<Item = &'static Flag> {
         self.flags.iter().copied().flatten()
     }
 
     /// The flags and words that choose what to do, as typed.
-    pub fn actions(&self) -> Vec<String> {
+    pub(crate) fn actions(&self) -> Vec<String> {
         let chooses = |flag: &&Flag| matches!(flag.effect, Effect::Chooses(_));
         let words = match self.words {
             Words::Actions(words) => words,
@@ -103,51 +103,51 @@ impl Tool {
 }
 
 /// A flag with a value that we have under the same name.
-pub const fn same(name: &'static str) -> Flag {
+pub(crate) const fn same(name: &'static str) -> Flag {
     renamed(name, name)
 }
 
 /// A flag with a value that is called `ours` here.
-pub const fn renamed(name: &'static str, ours: &'static str) -> Flag {
+pub(crate) const fn renamed(name: &'static str, ours: &'static str) -> Flag {
     Flag { name, takes: Takes::Value, effect: Effect::Is(ours) }
 }
 
 /// A flag without a value that we have under the same name.
-pub const fn switch(name: &'static str) -> Flag {
+pub(crate) const fn switch(name: &'static str) -> Flag {
     Flag { name, takes: Takes::Nothing, effect: Effect::Is(name) }
 }
 
 /// A flag that may do without a value, called `ours` here.
-pub const fn perhaps(name: &'static str, ours: &'static str) -> Flag {
+pub(crate) const fn perhaps(name: &'static str, ours: &'static str) -> Flag {
     Flag { name, takes: Takes::Perhaps, effect: Effect::Is(ours) }
 }
 
 /// A flag or word that chooses what to do.
-pub const fn chooses(name: &'static str, command: &'static [&'static str]) -> Flag {
+pub(crate) const fn chooses(name: &'static str, command: &'static [&'static str]) -> Flag {
     Flag { name, takes: Takes::Nothing, effect: Effect::Chooses(command) }
 }
 
 /// A flag whose value is that of a setting, given by way of `ours`.
-pub const fn sets(name: &'static str, ours: &'static str, setting: &'static str) -> Flag {
+pub(crate) const fn sets(name: &'static str, ours: &'static str, setting: &'static str) -> Flag {
     Flag { name, takes: Takes::Value, effect: Effect::Sets(ours, setting) }
 }
 
 /// A flag without a value that asks for what is so in any case.
-pub const fn holds(name: &'static str) -> Flag {
+pub(crate) const fn holds(name: &'static str) -> Flag {
     Flag { name, takes: Takes::Nothing, effect: Effect::Holds }
 }
 
 /// A flag with a value that only tunes Kafka's tool and changes no result.
-pub const fn ignored(name: &'static str, reason: &'static str) -> Flag {
+pub(crate) const fn ignored(name: &'static str, reason: &'static str) -> Flag {
     Flag { name, takes: Takes::Value, effect: Effect::Ignored(reason) }
 }
 
 /// A flag without a value that we cannot obey.
-pub const fn refused(name: &'static str, instead: &'static str) -> Flag {
+pub(crate) const fn refused(name: &'static str, instead: &'static str) -> Flag {
     Flag { name, takes: Takes::Nothing, effect: Effect::Refused(instead) }
 }
 
 /// A flag with a value that we cannot obey.
-pub const fn refused_value(name: &'static str, instead: &'static str) -> Flag {
+pub(crate) const fn refused_value(name: &'static str, instead: &'static str) -> Flag {
     Flag { name, takes: Takes::Value, effect: Effect::Refused(instead) }
 }

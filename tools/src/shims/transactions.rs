@@ -6,7 +6,7 @@ use super::{
 };
 
 /// All of them.
-pub const TOOLS: &[Tool] = &[TRANSACTIONS];
+pub(crate) const TOOLS: &[Tool] = &[TRANSACTIONS];
 
 const ACTIONS: &[Flag] = &[
     chooses("list", &["list"]),

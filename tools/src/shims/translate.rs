@@ -20,7 +20,7 @@ struct Ours {
 ///
 /// # Errors
 /// What is wrong, and what to do instead, in one line that names the flag.
-pub fn translate(tool: &Tool, arguments: &[String]) -> Result<Vec<String>, String> {
+pub(crate) fn translate(tool: &Tool, arguments: &[String]) -> Result<Vec<String>, String> {
     let mut ours = Ours::default();
     let mut rest = arguments.iter().peekable();
     while let Some(argument) = rest.next() {

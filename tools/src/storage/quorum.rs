@@ -11,7 +11,7 @@ use crate::failure::{Failure, Outcome};
 /// At most one of them is given.
 #[derive(Debug, Args)]
 #[group(multiple = false)]
-pub struct QuorumFlags {
+pub(crate) struct QuorumFlags {
     /// Let this controller found the cluster without the others
     #[arg(long)]
     standalone: bool,
@@ -25,7 +25,11 @@ pub struct QuorumFlags {
 
 impl QuorumFlags {
     /// What the flags ask of this node; `None` if there is neither a flag nor a chosen cluster ID.
-    pub fn founding(&self, broker: &BrokerConfig, has_id: bool) -> Outcome<Option<Founding>> {
+    pub(crate) fn founding(
+        &self,
+        broker: &BrokerConfig,
+        has_id: bool,
+    ) -> Outcome<Option<Founding>> {
         let voters = self.initial_controllers.as_deref().map(parse_voters).transpose();
         let voters =
             voters.map_err(|why| Failure::line(format!("--initial-controllers: {why}")))?;

@@ -14,7 +14,7 @@ use crate::{cluster::counted, failure::Outcome, output::Output};
 /// conditional writes race. A store with two winners can lose records. A pass does not prove that
 /// it never has two.
 #[derive(Debug, Args)]
-pub struct Check {
+pub(crate) struct Check {
     #[command(flatten)]
     bucket: BucketSettings,
     /// The number of races
@@ -24,7 +24,7 @@ pub struct Check {
 }
 
 impl Check {
-    pub fn run(self) -> Outcome {
+    pub(crate) fn run(self) -> Outcome {
         let opened = self.bucket.open()?;
         // Some stores create a missing bucket at its first write, which would hide a wrong name.
         if opened.url.starts_with("s3://") {

@@ -21,7 +21,7 @@ use crate::{
 };
 
 #[derive(Debug, Subcommand)]
-pub enum Tier {
+pub(crate) enum Tier {
     Check(check::Check),
     Verify(verify::Verify),
     Restore(Box<restore::Restore>),
@@ -39,7 +39,7 @@ pub enum Tier {
 }
 
 impl Tier {
-    pub fn run(self) -> Outcome {
+    pub(crate) fn run(self) -> Outcome {
         match self {
             Self::Check(command) => command.run(),
             Self::Verify(command) => command.run(),

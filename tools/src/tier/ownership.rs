@@ -12,7 +12,7 @@ use crate::{
 };
 
 #[derive(Debug, Args)]
-pub struct Ownership {
+pub(crate) struct Ownership {
     #[command(flatten)]
     administration: Administration,
     /// Do not ask for confirmation
@@ -21,7 +21,7 @@ pub struct Ownership {
 }
 
 impl Ownership {
-    pub fn run(self, action: TierAction) -> Outcome {
+    pub(crate) fn run(self, action: TierAction) -> Outcome {
         let mut admin = self.administration.connect()?;
         let request = match brokers::running(&mut admin)? {
             Some(running) if running.action == action => running,

@@ -14,7 +14,7 @@ use crate::{
 /// The cluster may be running, and no object is deleted. Records that were deleted after an old
 /// manifest was written come back if their objects are still there.
 #[derive(Debug, Args)]
-pub struct Rebuild {
+pub(crate) struct Rebuild {
     #[command(flatten)]
     bucket: BucketSettings,
     /// The topic
@@ -36,7 +36,7 @@ pub struct Rebuild {
 }
 
 impl Rebuild {
-    pub fn run(self) -> Outcome {
+    pub(crate) fn run(self) -> Outcome {
         let (opened, topic) = (self.bucket.open()?, self.topic.as_str());
         let listed = opened.wait(tier::backups(&opened.bucket))?;
         if let Some(Err(error)) = listed.iter().find(|it| it.is_err() && self.from.is_none()) {

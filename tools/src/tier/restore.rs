@@ -35,7 +35,7 @@ use crate::{
 /// the restore locks the old cluster out of the bucket. The brokers go on with it if this command
 /// is stopped.
 #[derive(Debug, Args)]
-pub struct Restore {
+pub(crate) struct Restore {
     #[command(flatten)]
     bucket: BucketSettings,
     #[command(flatten)]
@@ -77,7 +77,7 @@ pub struct Restore {
 }
 
 impl Restore {
-    pub fn run(self) -> Outcome {
+    pub(crate) fn run(self) -> Outcome {
         if self.json && !self.yes && !self.dry_run {
             return Err(Failure::line(
                 "--json cannot ask for confirmation; add --yes or --dry-run",

@@ -17,7 +17,7 @@ use crate::{
 /// or corrupt, or a manifest is older than its objects. Orphans, which the next leader deletes,
 /// objects that are kept without a manifest, and unknown folders are only listed.
 #[derive(Debug, Args)]
-pub struct Verify {
+pub(crate) struct Verify {
     #[command(flatten)]
     bucket: BucketSettings,
     /// Also download all records and verify their checksums
@@ -29,7 +29,7 @@ pub struct Verify {
 }
 
 impl Verify {
-    pub fn run(self) -> Outcome {
+    pub(crate) fn run(self) -> Outcome {
         let opened = self.bucket.open()?;
         let listed = opened.wait(tier::backups(&opened.bucket))?;
         if listed.is_empty() {

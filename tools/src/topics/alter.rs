@@ -14,7 +14,7 @@ use crate::{
 
 /// Add partitions to a topic or change its settings
 #[derive(Debug, Args)]
-pub struct Alter {
+pub(crate) struct Alter {
     #[command(flatten)]
     administration: Administration,
     /// Topic name

@@ -24,7 +24,7 @@ const USUAL_REPLICAS: usize = 3;
 
 /// Create a topic
 #[derive(Debug, Args)]
-pub struct Create {
+pub(crate) struct Create {
     #[command(flatten)]
     administration: Administration,
     /// Topic name

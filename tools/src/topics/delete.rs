@@ -11,7 +11,7 @@ use crate::{
 
 /// Delete topics and all their records
 #[derive(Debug, Args)]
-pub struct Delete {
+pub(crate) struct Delete {
     #[command(flatten)]
     administration: Administration,
     /// Comma-separated topic names or regular expressions; may be repeated

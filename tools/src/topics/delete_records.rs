@@ -17,7 +17,7 @@ use crate::{
 
 /// Delete the records before an offset in some partitions
 #[derive(Debug, Args)]
-pub struct DeleteRecords {
+pub(crate) struct DeleteRecords {
     #[command(flatten)]
     administration: Administration,
     /// A topic, optionally with partitions; may be repeated

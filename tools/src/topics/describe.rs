@@ -23,7 +23,7 @@ const ELECTION_WAIT_MS: u64 = 3_000;
 
 /// Print the partitions, leaders, replicas and non-default settings of topics
 #[derive(Debug, Args)]
-pub struct Describe {
+pub(crate) struct Describe {
     #[command(flatten)]
     administration: Administration,
     /// Comma-separated topic names or regular expressions [default: all topics]

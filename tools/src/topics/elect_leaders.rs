@@ -20,7 +20,7 @@ use crate::{
 
 /// Trigger a leader election for partitions
 #[derive(Debug, Args)]
-pub struct ElectLeaders {
+pub(crate) struct ElectLeaders {
     #[command(flatten)]
     administration: Administration,
     /// Type of election

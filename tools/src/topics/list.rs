@@ -10,7 +10,7 @@ use crate::{
 
 /// List topics
 #[derive(Debug, Args)]
-pub struct List {
+pub(crate) struct List {
     #[command(flatten)]
     administration: Administration,
     /// Only topics that match these comma-separated names or regular expressions

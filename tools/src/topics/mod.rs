@@ -16,7 +16,7 @@ use crate::failure::Outcome;
 
 /// The actions on topics.
 #[derive(Debug, Subcommand)]
-pub enum Topics {
+pub(crate) enum Topics {
     /// Create a topic
     #[command(visible_alias = "--create")]
     Create(create::Create),
@@ -42,7 +42,7 @@ pub enum Topics {
 
 impl Topics {
     /// Runs the command.
-    pub fn run(self) -> Outcome {
+    pub(crate) fn run(self) -> Outcome {
         match self {
             Self::Create(action) => action.run(),
             Self::List(action) => action.run(),

@@ -10,7 +10,7 @@ use crate::{
 
 /// Move partitions to another log directory of their broker, while they stay online
 #[derive(Debug, Args)]
-pub struct Move {
+pub(crate) struct Move {
     #[command(flatten)]
     administration: Administration,
     /// A topic, optionally with partitions; may be repeated

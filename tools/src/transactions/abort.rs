@@ -14,7 +14,7 @@ use crate::{
 /// Abort a hanging transaction in one partition
 #[derive(Debug, Args)]
 #[command(group = ArgGroup::new("which").required(true).args(["start_offset", "producer_id"]))]
-pub struct Abort {
+pub(crate) struct Abort {
     #[command(flatten)]
     administration: Administration,
     /// Topic name

@@ -28,7 +28,7 @@ const DESCRIBED: [Column; 9] = [
 
 /// List transactional IDs and the states of their transactions
 #[derive(Debug, Args)]
-pub struct List {
+pub(crate) struct List {
     #[command(flatten)]
     administration: Administration,
     /// Only these states, comma-separated, such as Ongoing
@@ -64,7 +64,7 @@ impl List {
 
 /// Print the state and the partitions of a transactional ID
 #[derive(Debug, Args)]
-pub struct Describe {
+pub(crate) struct Describe {
     #[command(flatten)]
     administration: Administration,
     /// The producer's transactional.id
@@ -101,7 +101,7 @@ impl Describe {
 
 /// Fence a producer, and abort its open transaction in all partitions
 #[derive(Debug, Args)]
-pub struct ForceTerminate {
+pub(crate) struct ForceTerminate {
     #[command(flatten)]
     administration: Administration,
     /// The producer's transactional.id

@@ -37,7 +37,7 @@ const COLUMNS: [Column; 8] = [
 
 /// Find open transactions that no coordinator will end
 #[derive(Debug, Args)]
-pub struct FindHanging {
+pub(crate) struct FindHanging {
     #[command(flatten)]
     administration: Administration,
     /// Search only this broker's replicas [default: all leaders]
@@ -113,7 +113,7 @@ impl FindHanging {
 }
 
 /// The producer's transaction, if its coordinator will still write a marker to this partition.
-pub fn coordinated(
+pub(crate) fn coordinated(
     admin: &mut Admin,
     producer_id: i64,
     (topic, partition): (&str, i32),

@@ -12,7 +12,7 @@ use crate::failure::Outcome;
 
 /// The actions on transactions.
 #[derive(Debug, Subcommand)]
-pub enum Transactions {
+pub(crate) enum Transactions {
     List(coordinators::List),
     Describe(coordinators::Describe),
     DescribeProducers(producers::DescribeProducers),
@@ -23,7 +23,7 @@ pub enum Transactions {
 
 impl Transactions {
     /// Runs the command.
-    pub fn run(self) -> Outcome {
+    pub(crate) fn run(self) -> Outcome {
         match self {
             Self::List(action) => action.run(),
             Self::Describe(action) => action.run(),

@@ -20,7 +20,7 @@ const COLUMNS: [Column; 6] = [
 
 /// Print the idempotent and transactional producers of a partition
 #[derive(Debug, Args)]
-pub struct DescribeProducers {
+pub(crate) struct DescribeProducers {
     #[command(flatten)]
     administration: Administration,
     /// Topic name
@@ -56,7 +56,7 @@ impl DescribeProducers {
 }
 
 /// The producers of one partition, on `broker` or else on the leader.
-pub fn of_partition(
+pub(crate) fn of_partition(
     admin: &mut Admin,
     (topic, partition): (&str, i32),
     broker: Option<i32>,

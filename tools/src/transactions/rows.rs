@@ -6,10 +6,14 @@ use serde_json::Value;
 use crate::{failure::Outcome, json::Json, output::Output};
 
 /// A column's name in the table and its key in JSON.
-pub type Column = (&'static str, &'static str);
+pub(crate) type Column = (&'static str, &'static str);
 
 /// Prints `rows` as a table, or as a JSON array of objects.
-pub fn print<const N: usize>(columns: [Column; N], rows: Vec<[Json; N]>, json: bool) -> Outcome {
+pub(crate) fn print<const N: usize>(
+    columns: [Column; N],
+    rows: Vec<[Json; N]>,
+    json: bool,
+) -> Outcome {
     if json {
         return rows.into_iter().map(|row| object(columns, row)).collect::<Json>().print();
     }
@@ -19,7 +23,7 @@ pub fn print<const N: usize>(columns: [Column; N], rows: Vec<[Json; N]>, json: b
 }
 
 /// One row as a JSON object.
-pub fn object<const N: usize>(columns: [Column; N], row: [Json; N]) -> Json {
+pub(crate) fn object<const N: usize>(columns: [Column; N], row: [Json; N]) -> Json {
     Json::Object(columns.iter().map(|(_, key)| *key).zip(row).collect())
 }
 

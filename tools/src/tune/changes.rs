@@ -14,7 +14,7 @@ use super::{
 use crate::failure::{Failure, Outcome};
 
 /// Saves the original values and makes the `changes`. A failed write does not stop the others.
-pub fn apply(
+pub(crate) fn apply(
     host: &Host,
     state: &StateFile,
     changes: Vec<Change>,
@@ -39,7 +39,7 @@ pub fn apply(
 }
 
 /// The changes that restore the `originals`, newest first.
-pub fn reversal(host: &Host, originals: Originals) -> Vec<Change> {
+pub(crate) fn reversal(host: &Host, originals: Originals) -> Vec<Change> {
     let changes = originals.into_iter().rev().map(|(tunable, to)| {
         let from = tunable.read(host).unwrap_or_default();
         Change { tunable, from, to }
@@ -48,7 +48,7 @@ pub fn reversal(host: &Host, originals: Originals) -> Vec<Change> {
 }
 
 /// Makes the `changes` of a [`reversal`]. Only the values that failed stay in the state file.
-pub fn undo(
+pub(crate) fn undo(
     host: &Host,
     state: &StateFile,
     lock: &Lock,

@@ -15,7 +15,7 @@ const BLOCK_DEVICES: &str = "/sys/block";
 const MOUNT_TABLE: &str = "/proc/self/mountinfo";
 
 /// The mount that holds `directory`, a resolved path.
-pub fn mount_of(host: &Host, directory: &Path) -> io::Result<Mount> {
+pub(crate) fn mount_of(host: &Host, directory: &Path) -> io::Result<Mount> {
     let table = host.read_bytes(MOUNT_TABLE);
     let table = table.map_err(|error| io::Error::other(format!("{MOUNT_TABLE}: {error}")))?;
     // The table also lists mounts that another one hides. The device number tells them apart.
@@ -28,7 +28,7 @@ pub fn mount_of(host: &Host, directory: &Path) -> io::Result<Mount> {
 }
 
 /// The block device of `mount` and all devices under it. A file system may have none.
-pub fn devices_under(host: &Host, mount: &Mount) -> Vec<BlockDevice> {
+pub(crate) fn devices_under(host: &Host, mount: &Mount) -> Vec<BlockDevice> {
     // btrfs shows a device number of its own, but names a device as its source.
     let by_source = || {
         let node = host.resolve(&mount.source).ok().filter(|it| it.starts_with("/dev"))?;
@@ -40,7 +40,7 @@ pub fn devices_under(host: &Host, mount: &Mount) -> Vec<BlockDevice> {
 
 /// A whole block device: a disk, or a device-mapper, md or NVMe multipath device on top of others.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct BlockDevice {
+pub(crate) struct BlockDevice {
     directory: PathBuf,
 }
 
@@ -55,17 +55,17 @@ impl BlockDevice {
     }
 
     /// The kernel's name for it, such as `nvme0n1`.
-    pub fn name(&self) -> String {
+    pub(crate) fn name(&self) -> String {
         self.directory.file_name().unwrap_or_default().to_string_lossy().into_owned()
     }
 
     /// Its directory in sysfs.
-    pub fn directory(&self) -> &Path {
+    pub(crate) fn directory(&self) -> &Path {
         &self.directory
     }
 
     /// The devices directly under it. A disk has none.
-    pub fn lower(&self, host: &Host) -> Vec<Self> {
+    pub(crate) fn lower(&self, host: &Host) -> Vec<Self> {
         let slaves = self.directory.join("slaves");
         let links = host.list(&slaves).into_iter().map(|name| slaves.join(name));
         links.chain(self.nvme_paths(host)).filter_map(|link| Self::at(host, &link)).collect()
@@ -85,7 +85,7 @@ impl BlockDevice {
     }
 
     /// This device and all devices under it, each once.
-    pub fn stack(&self, host: &Host) -> Vec<Self> {
+    pub(crate) fn stack(&self, host: &Host) -> Vec<Self> {
         let (mut stack, mut visited) = (vec![self.clone()], 0);
         while let Some(device) = stack.get(visited) {
             for lower in device.lower(host) {

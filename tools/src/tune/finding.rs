@@ -7,7 +7,7 @@ use crate::json::Json;
 
 /// What a finding asks of the operator.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Status {
+pub(crate) enum Status {
     /// The value is as recommended.
     Ok,
     /// `apply` would change the value.
@@ -22,7 +22,7 @@ pub enum Status {
 
 impl Status {
     /// Its name in text and JSON.
-    pub fn name(self) -> &'static str {
+    pub(crate) fn name(self) -> &'static str {
         match self {
             Self::Ok => "ok",
             Self::Change => "change",
@@ -33,14 +33,14 @@ impl Status {
     }
 
     /// This status, or [`Status::Ok`] if `is_fine`.
-    pub fn unless(self, is_fine: bool) -> Self {
+    pub(crate) fn unless(self, is_fine: bool) -> Self {
         if is_fine { Self::Ok } else { self }
     }
 }
 
 /// The result of one check for one subject.
 #[derive(Debug)]
-pub struct Finding {
+pub(crate) struct Finding {
     check: &'static str,
     subject: Option<String>,
     status: Status,
@@ -53,7 +53,11 @@ pub struct Finding {
 
 impl Finding {
     /// A finding that still needs its current value.
-    pub fn new(check: &'static str, recommended: impl Into<String>, reason: &'static str) -> Self {
+    pub(crate) fn new(
+        check: &'static str,
+        recommended: impl Into<String>,
+        reason: &'static str,
+    ) -> Self {
         Self {
             check,
             subject: None,
@@ -67,17 +71,17 @@ impl Finding {
     }
 
     /// Names the disk, interface or directory that it is about.
-    pub fn about(self, subject: impl Into<String>) -> Self {
+    pub(crate) fn about(self, subject: impl Into<String>) -> Self {
         Self { subject: Some(subject.into()), ..self }
     }
 
     /// Sets the status and the current value.
-    pub fn found(self, status: Status, current: impl Into<String>) -> Self {
+    pub(crate) fn found(self, status: Status, current: impl Into<String>) -> Self {
         Self { status, current: current.into(), ..self }
     }
 
     /// Says why `path` gave no value.
-    pub fn unreadable(self, path: &str, error: &io::Error) -> Self {
+    pub(crate) fn unreadable(self, path: &str, error: &io::Error) -> Self {
         let current = match error.kind() {
             io::ErrorKind::NotFound => format!("{path} does not exist on this host"),
             _ => format!("cannot read {path}: {error}"),
@@ -86,13 +90,13 @@ impl Finding {
     }
 
     /// Sets the current value and what `apply` would write, which may be nothing.
-    pub fn with_changes(self, current: impl Into<String>, changes: Vec<Change>) -> Self {
+    pub(crate) fn with_changes(self, current: impl Into<String>, changes: Vec<Change>) -> Self {
         let status = Status::Change.unless(changes.is_empty());
         Self { changes, ..self }.found(status, current)
     }
 
     /// Plans to write the recommended value to `tunable`, unless its `current` value `is_fine`.
-    pub fn tuning(
+    pub(crate) fn tuning(
         self,
         tunable: Tunable,
         current: io::Result<String>,
@@ -110,38 +114,38 @@ impl Finding {
     }
 
     /// Adds figures for programs.
-    pub fn measured(self, measurement: Json) -> Self {
+    pub(crate) fn measured(self, measurement: Json) -> Self {
         Self { measurement, ..self }
     }
 
     /// The name of its check.
-    pub fn check(&self) -> &'static str {
+    pub(crate) fn check(&self) -> &'static str {
         self.check
     }
 
     /// What it asks of the operator.
-    pub fn status(&self) -> Status {
+    pub(crate) fn status(&self) -> Status {
         self.status
     }
 
     /// What `apply` would write.
-    pub fn changes(&self) -> &[Change] {
+    pub(crate) fn changes(&self) -> &[Change] {
         &self.changes
     }
 
     /// The reason for the recommendation.
-    pub fn reason(&self) -> &'static str {
+    pub(crate) fn reason(&self) -> &'static str {
         self.reason
     }
 
     /// The check, the subject and both values, in one line.
-    pub fn headline(&self) -> String {
+    pub(crate) fn headline(&self) -> String {
         let subject = self.subject.as_ref().map(|it| format!(" {it}")).unwrap_or_default();
         format!("{}{subject}: {} (recommended: {})", self.check, self.current, self.recommended)
     }
 
     /// The finding for programs.
-    pub fn to_json(&self) -> Json {
+    pub(crate) fn to_json(&self) -> Json {
         Json::Object(vec![
             ("check", self.check.into()),
             ("subject", self.subject.as_deref().into()),

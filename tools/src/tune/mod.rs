@@ -34,7 +34,7 @@ const NOT_TUNED: u8 = 2;
 
 /// The actions on the host's settings.
 #[derive(Debug, Subcommand)]
-pub enum Tune {
+pub(crate) enum Tune {
     Check(Check),
     Apply(Apply),
     Undo(Undo),
@@ -56,7 +56,7 @@ struct Shared {
 /// Changes nothing. Exits with 0 if the host is tuned, with 2 if something should be changed, and
 /// with 1 after an error.
 #[derive(Debug, Args)]
-pub struct Check {
+pub(crate) struct Check {
     #[command(flatten)]
     shared: Shared,
     #[command(flatten, next_help_heading = "Broker settings")]
@@ -65,7 +65,7 @@ pub struct Check {
 
 /// Show a plan, save the original values, and change the host's settings until the next reboot
 #[derive(Debug, Args)]
-pub struct Apply {
+pub(crate) struct Apply {
     /// Do not ask for confirmation
     #[arg(long, short)]
     yes: bool,
@@ -80,7 +80,7 @@ pub struct Apply {
 
 /// Restore the values that `tune apply` has saved
 #[derive(Debug, Args)]
-pub struct Undo {
+pub(crate) struct Undo {
     /// Only show what would be restored
     #[arg(long)]
     dry_run: bool,
@@ -90,7 +90,7 @@ pub struct Undo {
 
 impl Tune {
     /// Runs the command.
-    pub fn run(self) -> Outcome {
+    pub(crate) fn run(self) -> Outcome {
         match self {
             Self::Check(action) => action.run(),
             Self::Apply(action) => action.run(),

@@ -15,7 +15,7 @@ const COLUMNS: usize = 100;
 
 /// What became of a change.
 #[derive(Debug, PartialEq, Eq)]
-pub enum Effect {
+pub(crate) enum Effect {
     /// Nothing was written, because this is a dry run.
     Planned,
     /// The setting has the new value.
@@ -38,7 +38,7 @@ impl Effect {
 }
 
 /// Prints each finding with its reason.
-pub fn findings(findings: &[Finding], json: bool) -> Outcome {
+pub(crate) fn findings(findings: &[Finding], json: bool) -> Outcome {
     if json {
         let findings = findings.iter().map(Finding::to_json).collect();
         return Json::Object(vec![("findings", findings)]).print();
@@ -72,7 +72,7 @@ fn wrap(text: &str) -> Vec<String> {
 }
 
 /// Prints the warnings among `findings`, which `apply` leaves to the operator, and then `changes`.
-pub fn plan(findings: &[Finding], changes: &[Change]) -> Outcome {
+pub(crate) fn plan(findings: &[Finding], changes: &[Change]) -> Outcome {
     let mut output = Output::new();
     for finding in findings {
         let label = match finding.status() {
@@ -95,7 +95,7 @@ pub fn plan(findings: &[Finding], changes: &[Change]) -> Outcome {
 }
 
 /// Prints what became of the changes. In text, that is those that were not made, and `summary`.
-pub fn effects(effects: &[(Change, Effect)], summary: &str, json: bool) -> Outcome {
+pub(crate) fn effects(effects: &[(Change, Effect)], summary: &str, json: bool) -> Outcome {
     if json {
         let changes = effects.iter().map(|(change, effect)| {
             let (result, cause) = effect.name_and_cause();

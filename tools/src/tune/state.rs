@@ -24,11 +24,11 @@ const BOOT_ID: &str = "/proc/sys/kernel/random/boot_id";
 const VERSION: u64 = 1;
 
 /// Settings with their original values, in the order in which they were first changed.
-pub type Originals = Vec<(Tunable, String)>;
+pub(crate) type Originals = Vec<(Tunable, String)>;
 
 /// What the state file holds.
 #[derive(Debug)]
-pub enum Saved {
+pub(crate) enum Saved {
     /// There is no file.
     Nothing,
     /// Values from before a reboot, which has reset the settings and may have renumbered devices.
@@ -39,32 +39,32 @@ pub enum Saved {
 
 /// The state file of a host.
 #[derive(Debug)]
-pub struct StateFile {
+pub(crate) struct StateFile {
     directory: PathBuf,
     boot_id: Option<String>,
 }
 
 /// Keeps other runs of `apply` and `undo` out until it is dropped.
 #[derive(Debug)]
-pub struct Lock {
+pub(crate) struct Lock {
     directory: File,
 }
 
 impl StateFile {
     /// The state file of `host`, which need not exist.
-    pub fn of(host: &Host) -> Outcome<Self> {
+    pub(crate) fn of(host: &Host) -> Outcome<Self> {
         let directory = host.join(Path::new(DIRECTORY));
         host.resolve_nearest(Path::new(DIRECTORY)).map_err(|error| failure(&directory, &error))?;
         Ok(Self { directory, boot_id: host.read(BOOT_ID).ok() })
     }
 
     /// Its path.
-    pub fn path(&self) -> PathBuf {
+    pub(crate) fn path(&self) -> PathBuf {
         self.directory.join(FILE)
     }
 
     /// Creates its directory if necessary, and locks it.
-    pub fn lock(&self) -> Outcome<Lock> {
+    pub(crate) fn lock(&self) -> Outcome<Lock> {
         let open = || {
             create_durably(&self.directory)?;
             check_owner(&self.directory)?;
@@ -81,7 +81,7 @@ impl StateFile {
     }
 
     /// Reads and checks the file.
-    pub fn load(&self) -> Outcome<Saved> {
+    pub(crate) fn load(&self) -> Outcome<Saved> {
         let path = self.path();
         for path in [&self.directory, &path] {
             match check_owner(path) {
@@ -134,7 +134,7 @@ impl StateFile {
     }
 
     /// Replaces the file atomically and durably, or removes it if there are no `originals`.
-    pub fn save(&self, lock: &Lock, originals: &[(Tunable, String)]) -> Outcome {
+    pub(crate) fn save(&self, lock: &Lock, originals: &[(Tunable, String)]) -> Outcome {
         let replaced =
             if originals.is_empty() { remove(&self.path()) } else { self.replace(originals) };
         let synced = replaced.and_then(|()| lock.directory.sync_all());

@@ -17,7 +17,7 @@ const DEFRAG_MODES: [&str; 5] = ["always", "defer", "defer+madvise", "madvise", 
 
 /// One file in `/sys` or `/proc`.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Tunable {
+pub(crate) enum Tunable {
     /// The frequency governor of a CPU.
     Governor(u32),
     /// The CPUs that may handle an interrupt.
@@ -38,7 +38,7 @@ pub enum Tunable {
 
 impl Tunable {
     /// The path of its file.
-    pub fn path(&self) -> String {
+    pub(crate) fn path(&self) -> String {
         match self {
             Self::Governor(cpu) => {
                 format!("/sys/devices/system/cpu/cpu{cpu}/cpufreq/scaling_governor")
@@ -56,7 +56,7 @@ impl Tunable {
     }
 
     /// The setting whose path is exactly `path`.
-    pub fn from_path(path: &str) -> Option<Self> {
+    pub(crate) fn from_path(path: &str) -> Option<Self> {
         let part = |index| path.split('/').nth(index);
         let candidates = [
             part(5).and_then(|cpu| cpu.strip_prefix("cpu")?.parse().ok()).map(Self::Governor),
@@ -72,7 +72,7 @@ impl Tunable {
     }
 
     /// Whether the setting can have `value`.
-    pub fn accepts(&self, value: &str) -> bool {
+    pub(crate) fn accepts(&self, value: &str) -> bool {
         let is_at_most = |most| decimal(value).is_some_and(|number| number <= most);
         match self {
             Self::Governor(_) => GOVERNORS.contains(&value),
@@ -87,7 +87,7 @@ impl Tunable {
     }
 
     /// Its current value, which [`Tunable::write`] can restore.
-    pub fn read(&self, host: &Host) -> io::Result<String> {
+    pub(crate) fn read(&self, host: &Host) -> io::Result<String> {
         let text = host.read(self.path())?;
         // A file that lists all choices has the current one in brackets.
         let chosen = text.split_once('[').and_then(|(_, rest)| rest.split_once(']'));
@@ -98,7 +98,7 @@ impl Tunable {
     }
 
     /// Sets it, and reads it back because the kernel ignores some writes without an error.
-    pub fn write(&self, host: &Host, value: &str) -> io::Result<()> {
+    pub(crate) fn write(&self, host: &Host, value: &str) -> io::Result<()> {
         assert!(self.accepts(value), "values are checked before they are planned or restored");
         host.write(self.path(), value)?;
         match self.read(host)? {
@@ -110,7 +110,7 @@ impl Tunable {
 
 /// A new value for a setting.
 #[derive(Clone, Debug)]
-pub struct Change {
+pub(crate) struct Change {
     /// The setting.
     pub tunable: Tunable,
     /// Its value when the change was planned.

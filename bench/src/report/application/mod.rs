@@ -16,7 +16,7 @@ use crate::{
 };
 
 /// The rates of one target. The points of a sweep that differ only in their rate are one series.
-pub struct Series {
+pub(crate) struct Series {
     name: String,
     tint: &'static str,
     is_valid: bool,
@@ -24,13 +24,13 @@ pub struct Series {
 }
 
 /// Whether there are targets, and all of them measured an application.
-pub fn is_all(views: &[TargetView<'_>]) -> bool {
+pub(crate) fn is_all(views: &[TargetView<'_>]) -> bool {
     !views.is_empty() && views.iter().all(|it| it.target.has_application())
 }
 
 impl Series {
     /// An invalid point is left out, because it may not have had its rate.
-    pub fn all(views: &[TargetView<'_>]) -> Vec<Self> {
+    pub(crate) fn all(views: &[TargetView<'_>]) -> Vec<Self> {
         let mut all: Vec<Self> = Vec::new();
         for view in views.iter().filter(|it| {
             (it.target.valid || it.target.point.is_none()) && !it.target.rates.is_empty()
@@ -85,7 +85,7 @@ fn seconds(seconds: Option<f64>) -> String {
 }
 
 /// A sentence for each series that has a verdict.
-pub fn sentences(views: &[TargetView<'_>]) -> Vec<String> {
+pub(crate) fn sentences(views: &[TargetView<'_>]) -> Vec<String> {
     let all = Series::all(views);
     let sentence = |it: &Series| {
         let place = if all.len() > 1 { format!(" on {}", it.name) } else { String::new() };
@@ -95,7 +95,7 @@ pub fn sentences(views: &[TargetView<'_>]) -> Vec<String> {
 }
 
 /// The topics or the group that `run` measured, if it had an application.
-pub fn title(run: &RunResult) -> Option<String> {
+pub(crate) fn title(run: &RunResult) -> Option<String> {
     let load = Scenario::parse("", &run.manifest.scenario_toml).ok();
     let load = load.filter(Scenario::has_application)?;
     Some(match load.reply_topic.as_str() {
@@ -104,13 +104,13 @@ pub fn title(run: &RunResult) -> Option<String> {
     })
 }
 
-pub fn claim(views: &[TargetView<'_>]) -> Option<Element> {
+pub(crate) fn claim(views: &[TargetView<'_>]) -> Option<Element> {
     let sentences = sentences(views);
     (!sentences.is_empty()).then(|| element("p").with("class", "claim").text(sentences.join(" ")))
 }
 
 /// The application's figures for a terminal, each after a comma.
-pub fn phrase(target: &TargetResult) -> String {
+pub(crate) fn phrase(target: &TargetResult) -> String {
     let mut text = String::new();
     if let Some(latency) = &target.reply_latency_us {
         let [p50, p99, max] = [latency.p50, latency.p99, latency.max].map(duration);
@@ -128,7 +128,7 @@ pub fn phrase(target: &TargetResult) -> String {
 }
 
 /// The large figure of a target's card, what it means, and the other figures.
-pub fn card(target: &TargetResult) -> (String, String, Vec<(&'static str, String)>) {
+pub(crate) fn card(target: &TargetResult) -> (String, String, Vec<(&'static str, String)>) {
     let mut facts = vec![("records/s", rate(target.throughput_records_per_s))];
     let lag = ("greatest lag in records", count(target.lag_max_records));
     let ack = ("p99 ack", duration(target.ack_latency_us.p99));
@@ -166,7 +166,7 @@ const COLUMNS: [Column; 8] = [
 ];
 
 /// The titles and a row for each rate, without the columns that are empty.
-pub fn rows(all: &[Series]) -> Vec<Vec<String>> {
+pub(crate) fn rows(all: &[Series]) -> Vec<Vec<String>> {
     let rates = || all.iter().flat_map(|series| series.rates.iter().map(move |it| (series, it)));
     let is_used = |column: &&Column| rates().any(|it| column.1(it.1) != units::MISSING);
     let columns = Vec::from_iter(COLUMNS.iter().filter(is_used));
@@ -187,7 +187,7 @@ const LAG_NOTE: &str = "The line is the greatest age of the oldest record that t
     committed, so it includes the commit interval. A cross marks a rate at which it kept growing.";
 
 /// The chart and the table that a page leads with.
-pub fn against_rate(views: &[TargetView<'_>]) -> Option<Element> {
+pub(crate) fn against_rate(views: &[TargetView<'_>]) -> Option<Element> {
     let all = Series::all(views);
     let has_replies = views.iter().any(|it| it.target.reply_latency_us.is_some());
     let (title, note) = match has_replies {
@@ -247,7 +247,7 @@ const PANELS: [Panel<'static>; 7] = [
     },
 ];
 
-pub fn over_time(views: &[TargetView<'_>], note: &str) -> Element {
+pub(crate) fn over_time(views: &[TargetView<'_>], note: &str) -> Element {
     let panels = element("div").with("class", "pair").children(timeline::drawings(&PANELS, views));
     section("The application over time", note).child(panels)
 }

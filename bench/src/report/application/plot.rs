@@ -23,7 +23,7 @@ fn span(rate: &RateFigures, has_replies: bool) -> Option<(f64, f64)> {
     Some((rate.reply_p50_us.unwrap_or(high), high))
 }
 
-pub fn draw(title: &str, all: &[Series], has_replies: bool, size: Size) -> Element {
+pub(crate) fn draw(title: &str, all: &[Series], has_replies: bool, size: Size) -> Element {
     let height = if size == Size::Wide { 320.0 } else { 260.0 };
     let frame =
         Frame { width: size.width(), height, left: 58.0, right: 24.0, top: 14.0, bottom: 46.0 };

@@ -4,8 +4,8 @@ mod picture;
 mod sketch;
 mod table;
 
-pub use sketch::sketch;
-pub use table::cells;
+pub(crate) use sketch::sketch;
+pub(crate) use table::cells;
 
 use super::{
     chart::figure,
@@ -22,12 +22,12 @@ const NOTE: &str = "The latencies are those of the steady load, from the start o
     columns show the event's own work, which a broker could delay to protect the load.";
 
 /// Whether any target had other events than faults.
-pub fn are_present(views: &[TargetView<'_>]) -> bool {
+pub(crate) fn are_present(views: &[TargetView<'_>]) -> bool {
     views.iter().any(|it| it.target.has_activities())
 }
 
 /// The picture and the table for a page.
-pub fn section(views: &[TargetView<'_>]) -> Option<Element> {
+pub(crate) fn section(views: &[TargetView<'_>]) -> Option<Element> {
     are_present(views).then(|| {
         element("section")
             .with("class", "day")
@@ -38,7 +38,7 @@ pub fn section(views: &[TargetView<'_>]) -> Option<Element> {
 }
 
 /// The same for a terminal.
-pub fn lines(views: &[TargetView<'_>]) -> Vec<String> {
+pub(crate) fn lines(views: &[TargetView<'_>]) -> Vec<String> {
     if !are_present(views) {
         return Vec::new();
     }

@@ -22,7 +22,7 @@ const LANES_MAX: usize = 6;
 /// The most points of a line. A point for several seconds has the highest of their values.
 const POINTS: usize = 800;
 
-pub fn draw(views: &[TargetView<'_>], size: Size) -> Element {
+pub(crate) fn draw(views: &[TargetView<'_>], size: Size) -> Element {
     let mut frame = Frame {
         width: size.width(),
         height: 3.0 * LINE_PX,

@@ -11,7 +11,7 @@ const COLUMNS: usize = 96;
 const BARS: &str = "\u{2581}\u{2582}\u{2583}\u{2584}\u{2585}\u{2586}\u{2587}\u{2588}";
 
 /// The sketch of the acknowledgements, and that of the deliveries if the results have them.
-pub fn sketch(views: &[TargetView<'_>]) -> Vec<String> {
+pub(crate) fn sketch(views: &[TargetView<'_>]) -> Vec<String> {
     let mut lines = sketch_of(views, "ack", |it| it.ack_max_us);
     if views.iter().flat_map(|it| &it.target.seconds).any(|it| it.end_to_end_max_us.is_some()) {
         lines.push(String::new());

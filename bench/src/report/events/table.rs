@@ -81,13 +81,13 @@ fn rows(views: &[TargetView<'_>]) -> Vec<Row> {
 }
 
 /// The titles, and then each row.
-pub fn cells(views: &[TargetView<'_>]) -> Vec<Vec<String>> {
+pub(crate) fn cells(views: &[TargetView<'_>]) -> Vec<Vec<String>> {
     let rows = rows(views).into_iter().map(|it| it.cells);
     [TITLES.map(str::to_owned)].into_iter().chain(rows).map(Vec::from).collect()
 }
 
 /// Lines with aligned columns.
-pub fn aligned(views: &[TargetView<'_>]) -> Vec<String> {
+pub(crate) fn aligned(views: &[TargetView<'_>]) -> Vec<String> {
     let rows = cells(views);
     let letters = |text: &String| text.chars().count();
     let widths: [usize; COLUMNS] =
@@ -100,7 +100,7 @@ pub fn aligned(views: &[TargetView<'_>]) -> Vec<String> {
     rows.iter().map(|row| row.iter().enumerate().map(cell).collect()).collect()
 }
 
-pub fn html(views: &[TargetView<'_>]) -> Element {
+pub(crate) fn html(views: &[TargetView<'_>]) -> Element {
     let titles = TITLES.map(|it| element("th").with("scope", "col").text(it));
     let row = |Row { cells: [name, rest @ ..], tint, has_failed }: Row| {
         let same = if name.is_empty() { " same" } else { "" };

@@ -6,8 +6,8 @@ use std::{
     time::{Duration, Instant, SystemTime, UNIX_EPOCH},
 };
 
-use millrace_engine::text::escape_controls;
-use millrace_net::client::{
+use millrace_base::text::escape_controls;
+use millrace_client::{
     admin::{Admin, End, GroupKind},
     config::ClientConfig,
     error::{ClientError, Result},
@@ -22,15 +22,15 @@ const FETCH_TIMEOUT: Duration = Duration::from_millis(700);
 
 /// What the group has not committed yet.
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
-pub struct Lag {
-    pub records: u64,
+pub(crate) struct Lag {
+    pub(crate) records: u64,
     /// The age of the oldest of those records; `None` if they cannot be read.
-    pub seconds: Option<f64>,
+    pub(crate) seconds: Option<f64>,
     /// The sum of the group's offsets, which shows whether it commits.
-    pub committed: i64,
+    pub(crate) committed: i64,
 }
 
-pub struct Watcher {
+pub(crate) struct Watcher {
     admin: Admin,
     timestamps: TimestampReader,
     group: String,
@@ -44,7 +44,7 @@ pub struct Watcher {
 
 impl Watcher {
     /// Watches the topics that the group's members read, or else those in which it has offsets.
-    pub fn connect(load: &Scenario, servers: &str) -> Result<Self> {
+    pub(crate) fn connect(load: &Scenario, servers: &str) -> Result<Self> {
         let security = load.consumer_security().build()?;
         let mut admin = security::admin(servers, &security)?;
         let group = load.watch_group.clone();
@@ -77,11 +77,11 @@ impl Watcher {
     }
 
     /// Whether the group reads only other topics than the load's, and no sample saw them grow.
-    pub fn has_idle_topics(&self) -> bool {
+    pub(crate) fn has_idle_topics(&self) -> bool {
         self.has_idle_topics
     }
 
-    pub fn sample(&mut self) -> Result<Lag> {
+    pub(crate) fn sample(&mut self) -> Result<Lag> {
         let progress = self.admin.group_progress(&self.group, self.kind)?;
         let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
         let partitions = self.starts.keys().cloned().collect();

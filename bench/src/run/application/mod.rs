@@ -17,7 +17,7 @@ use std::{
     time::Duration,
 };
 
-use millrace_net::client::{
+use millrace_client::{
     error::{ClientError, Result},
     security::ClientSecurity,
 };
@@ -56,20 +56,20 @@ const BACKLOG_TIMEOUTS: u32 = 30;
 
 /// What was seen of the application in one load.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub struct Observed {
-    pub replies: Option<Replies>,
+pub(crate) struct Observed {
+    pub(crate) replies: Option<Replies>,
     /// The lag at the end of each second, where it is known.
-    pub lags: Vec<Option<Lag>>,
+    pub(crate) lags: Vec<Option<Lag>>,
     /// Whether the group reads only other topics than the load's, and those got no record.
     #[serde(default)]
-    pub has_idle_topics: bool,
+    pub(crate) has_idle_topics: bool,
     /// Why the replies or the lag are not known.
-    pub failure: Option<String>,
+    pub(crate) failure: Option<String>,
 }
 
 /// What the threads of such a load share.
 #[derive(Debug)]
-pub struct Application {
+pub(crate) struct Application {
     templates: Arc<Templates>,
     schemas: Option<Arc<dyn Schemas>>,
     identity: Identity,
@@ -90,7 +90,7 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 }
 
 /// Fails unless the topics and the group of the application exist, and the replies may be read.
-pub fn check(load: &Scenario, servers: &str) -> Result<()> {
+pub(crate) fn check(load: &Scenario, servers: &str) -> Result<()> {
     if !load.needs_existing_topics() {
         return Ok(());
     }
@@ -108,7 +108,7 @@ pub fn check(load: &Scenario, servers: &str) -> Result<()> {
 }
 
 impl Application {
-    pub fn new(
+    pub(crate) fn new(
         load: &Scenario,
         templates: Arc<Templates>,
         schemas: Option<Arc<dyn Schemas>>,
@@ -129,13 +129,13 @@ impl Application {
         }
     }
 
-    pub fn templates(&self) -> &Templates {
+    pub(crate) fn templates(&self) -> &Templates {
         &self.templates
     }
 
     /// Makes the record of `stamp`, whose reply is expected from now on. Each producer calls this
     /// once for each of its records, in order.
-    pub fn make(&self, stamp: Stamp, record: &mut Record) -> Result<()> {
+    pub(crate) fn make(&self, stamp: Stamp, record: &mut Record) -> Result<()> {
         let index = stamp.sequence * self.producers + u64::from(stamp.producer);
         self.templates.make(self.identity, index, record)?;
         match (&self.pending, self.failure.get()) {
@@ -147,16 +147,16 @@ impl Application {
     }
 
     /// Applies `read` to the replies so far.
-    pub fn with_replies<T>(&self, read: impl FnOnce(&Replies) -> T) -> Option<T> {
+    pub(crate) fn with_replies<T>(&self, read: impl FnOnce(&Replies) -> T) -> Option<T> {
         Some(read(lock(self.pending.as_ref()?).replies()))
     }
 
-    pub fn latest_lag(&self) -> Option<Lag> {
+    pub(crate) fn latest_lag(&self) -> Option<Lag> {
         lock(&self.lags).last().copied().flatten()
     }
 
     /// Connects the readers of the replies and the watcher of the group.
-    pub fn watch(self: &Arc<Self>, load: &Scenario, servers: &str) -> Result<Watch> {
+    pub(crate) fn watch(self: &Arc<Self>, load: &Scenario, servers: &str) -> Result<Watch> {
         let watch = Watch(self.clone());
         if let Some((_, place)) = load.match_places()? {
             let mut admin = security::admin(servers, &load.consumer_security().build()?)?;
@@ -270,15 +270,15 @@ impl Application {
 }
 
 /// The threads that watch the application. They end when this is dropped.
-pub struct Watch(Arc<Application>);
+pub(crate) struct Watch(Arc<Application>);
 
 impl Watch {
-    pub fn start(&self, clock: Clock) {
+    pub(crate) fn start(&self, clock: Clock) {
         self.0.clock.get_or_init(|| Some(clock));
     }
 
     /// Waits for the last replies of a load that has ended at `end`, as long as `go_on` agrees.
-    pub fn finish(
+    pub(crate) fn finish(
         self,
         load: &Scenario,
         (clock, end): (Clock, Duration),

@@ -18,34 +18,34 @@ const ANSWERED: u64 = 1 << 63;
 
 /// What came back in one load. The counts leave out the records of the warm-up.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub struct Replies {
+pub(crate) struct Replies {
     /// From when a record was due until its first reply.
-    pub latency: Distribution,
+    pub(crate) latency: Distribution,
     /// Each second from the start, including the warm-up.
-    pub seconds: Vec<SecondOfReplies>,
-    pub unanswered: u64,
-    pub repeated: u64,
+    pub(crate) seconds: Vec<SecondOfReplies>,
+    pub(crate) unanswered: u64,
+    pub(crate) repeated: u64,
     /// Replies after their record's timeout.
-    pub late: u64,
+    pub(crate) late: u64,
     /// When the last reply to any record of the load came.
-    pub last_heard: Option<Duration>,
+    pub(crate) last_heard: Option<Duration>,
     /// The seconds in which a reader of the reply topics had no time left.
-    pub saturated_s: u64,
+    pub(crate) saturated_s: u64,
     /// Records in the reply topics that answer no record of the load.
-    pub others: u64,
+    pub(crate) others: u64,
     /// Those of them that lack the place to match by, and why the first one does.
-    pub unreadable: u64,
-    pub cause: Option<String>,
+    pub(crate) unreadable: u64,
+    pub(crate) cause: Option<String>,
 }
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub struct SecondOfReplies {
+pub(crate) struct SecondOfReplies {
     /// Those of the answered records that were due in it.
-    pub latencies: Sketch,
+    pub(crate) latencies: Sketch,
     /// The other records that were due in it.
-    pub unanswered: u64,
+    pub(crate) unanswered: u64,
     /// The first replies that came in it.
-    pub arrived: u64,
+    pub(crate) arrived: u64,
 }
 
 impl Replies {
@@ -69,7 +69,7 @@ struct Lane {
 }
 
 #[derive(Debug)]
-pub struct Pending {
+pub(crate) struct Pending {
     lanes: Vec<Lane>,
     /// The records that have neither a reply nor reached their timeout.
     open: u64,
@@ -82,7 +82,7 @@ pub struct Pending {
 }
 
 impl Pending {
-    pub fn new(load: &Scenario) -> Self {
+    pub(crate) fn new(load: &Scenario) -> Self {
         Self {
             lanes: vec![Lane::default(); load.producers as usize],
             open: 0,
@@ -95,7 +95,7 @@ impl Pending {
     }
 
     /// Notes the next record of `producer`.
-    pub fn send(&mut self, producer: u32, due: Duration) {
+    pub(crate) fn send(&mut self, producer: u32, due: Duration) {
         let lane = &mut self.lanes[producer as usize];
         lane.dues_ns.push_back(nanoseconds(due));
         lane.warm_up_records += u64::from(due < self.warmup);
@@ -103,7 +103,7 @@ impl Pending {
     }
 
     /// Notes a record of a reply topic, which names the record with `index` or says why not.
-    pub fn receive(&mut self, found: Result<Option<u64>, String>, now: Duration) {
+    pub(crate) fn receive(&mut self, found: Result<Option<u64>, String>, now: Duration) {
         match found {
             Ok(Some(index)) if self.answer(index, now).is_some() => {
                 self.replies.last_heard = Some(now);
@@ -151,7 +151,7 @@ impl Pending {
     }
 
     /// Forgets the records whose timeout has passed.
-    pub fn expire(&mut self, now: Duration) {
+    pub(crate) fn expire(&mut self, now: Duration) {
         let before_ns = nanoseconds(now.saturating_sub(self.timeout));
         for lane in &mut self.lanes {
             while let Some(slot) = lane.dues_ns.pop_front_if(|it| *it & !ANSWERED < before_ns) {
@@ -167,21 +167,21 @@ impl Pending {
         }
     }
 
-    pub fn note_saturated_second(&mut self) {
+    pub(crate) fn note_saturated_second(&mut self) {
         self.replies.saturated_s += 1;
     }
 
     /// When the application last worked off a record that had timed out. Replies that never end,
     /// such as those of a retry loop, stop counting once they outnumber those records.
-    pub fn repaid_at(&self) -> Option<Duration> {
+    pub(crate) fn repaid_at(&self) -> Option<Duration> {
         self.repaid_at
     }
 
-    pub fn open(&self) -> u64 {
+    pub(crate) fn open(&self) -> u64 {
         self.open
     }
 
-    pub fn replies(&self) -> &Replies {
+    pub(crate) fn replies(&self) -> &Replies {
         &self.replies
     }
 }

@@ -5,7 +5,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use millrace_net::client::{
+use millrace_client::{
     admin::{Admin, OffsetSpec},
     consumer::{Consumer, RecordView},
     error::Result,
@@ -23,12 +23,12 @@ const POLL: Duration = Duration::from_millis(50);
 
 /// The index of the record that a reply answers, if it is of this load. The error says why the
 /// reply lacks the place to match by, and quotes nothing of it.
-pub type Found = std::result::Result<Option<u64>, String>;
+pub(crate) type Found = std::result::Result<Option<u64>, String>;
 
 /// A partition of a reply topic, and where it ended before the load.
-pub type Start = (String, i32, i64);
+pub(crate) type Start = (String, i32, i64);
 
-pub fn starts(admin: &mut Admin, load: &Scenario) -> Result<Vec<Start>> {
+pub(crate) fn starts(admin: &mut Admin, load: &Scenario) -> Result<Vec<Start>> {
     let mut starts = Vec::new();
     for name in load.reply_topics() {
         let partitions = topic::existing_partitions(admin, "--reply-topic", name)?;
@@ -42,12 +42,12 @@ pub fn starts(admin: &mut Admin, load: &Scenario) -> Result<Vec<Start>> {
 
 /// How replies lead to their records.
 #[derive(Clone)]
-pub struct Matcher {
-    pub identity: Identity,
-    pub place: Place,
-    pub schemas: Option<Arc<dyn Schemas>>,
+pub(crate) struct Matcher {
+    pub(crate) identity: Identity,
+    pub(crate) place: Place,
+    pub(crate) schemas: Option<Arc<dyn Schemas>>,
     /// Whether the unique value may be a number.
-    pub has_numbers: bool,
+    pub(crate) has_numbers: bool,
 }
 
 impl Matcher {
@@ -89,13 +89,13 @@ impl Matcher {
 }
 
 /// The consumer of some partitions of the reply topics.
-pub struct Reader {
+pub(crate) struct Reader {
     consumer: Consumer,
     matcher: Matcher,
 }
 
 impl Reader {
-    pub fn connect(
+    pub(crate) fn connect(
         load: &Scenario,
         servers: &str,
         starts: &[Start],
@@ -114,12 +114,12 @@ impl Reader {
     }
 
     /// When the replies of the last poll could first be read.
-    pub fn readable_at(&self) -> Instant {
+    pub(crate) fn readable_at(&self) -> Instant {
         self.consumer.readable_at()
     }
 
     /// Adds the next replies to `found`.
-    pub fn poll(&mut self, found: &mut Vec<Found>) -> Result<()> {
+    pub(crate) fn poll(&mut self, found: &mut Vec<Found>) -> Result<()> {
         self.consumer.poll_each(POLL, &mut |record| found.push(self.matcher.find(record))).map(drop)
     }
 }

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use millrace_engine::text::shown_value;
-use millrace_net::client::murmur2::murmur2;
+use millrace_base::text::shown_value;
+use millrace_client::murmur2::murmur2;
 
 use crate::{
     accounting::host,

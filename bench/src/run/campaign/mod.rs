@@ -13,8 +13,8 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use millrace_engine::text::{escape_controls, shown_value};
-use millrace_net::client::{
+use millrace_base::text::{escape_controls, shown_value};
+use millrace_client::{
     error::{ClientError, Result},
     murmur2::murmur2,
 };

@@ -9,7 +9,7 @@ use std::{
     time::Duration,
 };
 
-use millrace_net::client::consumer::RecordView;
+use millrace_client::consumer::RecordView;
 use serde::{Deserialize, Serialize};
 
 use crate::{
@@ -24,45 +24,45 @@ use crate::{
 
 /// What one subscription got, or one of its readers.
 #[derive(Debug, Default, Serialize, Deserialize)]
-pub struct Read {
+pub(crate) struct Read {
     /// From when a record was due to its delivery; of records that count.
-    pub latency: Distribution,
+    pub(crate) latency: Distribution,
     /// The same by the second in which they were due, in a load with events or faults.
     #[serde(default)]
-    pub latency_by_second: BTreeMap<u64, Sketch>,
+    pub(crate) latency_by_second: BTreeMap<u64, Sketch>,
     /// The records that seemed to arrive before they were due. Their latency counts as zero.
-    pub early: u64,
+    pub(crate) early: u64,
     /// Which records.
-    pub received: Received,
+    pub(crate) received: Received,
     /// The records in the topic that the subscription has not reached.
-    pub unread: Ledger,
+    pub(crate) unread: Ledger,
     /// Bytes of the values of those that count.
-    pub bytes: u64,
+    pub(crate) bytes: u64,
     /// With shaped batches, the records that came between the warm-up and the end of the load.
-    pub during_load: u64,
+    pub(crate) during_load: u64,
     /// When the last new record came.
     #[serde(default)]
-    pub last_delivered: Duration,
+    pub(crate) last_delivered: Duration,
     /// When some of them came.
-    pub moments: Moments,
+    pub(crate) moments: Moments,
     /// How long the driver took with these, from when they could be read.
-    pub overheads: Moments,
+    pub(crate) overheads: Moments,
     /// By partition, in a load with one topic.
-    pub partitions: Vec<PartitionTotals>,
+    pub(crate) partitions: Vec<PartitionTotals>,
     /// Why a reader ended early.
-    pub failure: Option<String>,
+    pub(crate) failure: Option<String>,
 }
 
 /// The records of one partition that count, with the sum and the maximum of their latencies.
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
-pub struct PartitionTotals {
-    pub records: u64,
-    pub latency: Duration,
-    pub longest: Duration,
+pub(crate) struct PartitionTotals {
+    pub(crate) records: u64,
+    pub(crate) latency: Duration,
+    pub(crate) longest: Duration,
 }
 
 /// Adds `more` to the totals of partition `at`.
-pub fn add_to_partition(all: &mut Vec<PartitionTotals>, at: usize, more: PartitionTotals) {
+pub(crate) fn add_to_partition(all: &mut Vec<PartitionTotals>, at: usize, more: PartitionTotals) {
     all.resize(all.len().max(at + 1), PartitionTotals::default());
     let own = &mut all[at];
     own.records += more.records;
@@ -73,7 +73,7 @@ pub fn add_to_partition(all: &mut Vec<PartitionTotals>, at: usize, more: Partiti
 impl Read {
     /// Notes the sound ones of `arrivals`, and returns how many are new. The readers of a
     /// subscription share its `ledger`, which stays small only if it has all records.
-    pub fn take_all(
+    pub(crate) fn take_all(
         &mut self,
         arrivals: &[Arrival],
         scenario: &Scenario,
@@ -124,12 +124,12 @@ impl Read {
     }
 
     /// Keeps which records arrived, but not when.
-    pub fn drop_latencies(&mut self) {
+    pub(crate) fn drop_latencies(&mut self) {
         (self.latency, self.latency_by_second, self.partitions, self.moments) = Default::default();
     }
 
     /// Adds what another reader of the same subscription got.
-    pub fn add(&mut self, other: Self) {
+    pub(crate) fn add(&mut self, other: Self) {
         self.latency.add(&other.latency);
         for (second, latencies) in &other.latency_by_second {
             self.latency_by_second.entry(*second).or_default().add(latencies);
@@ -150,26 +150,26 @@ impl Read {
 
 /// A record as a consumer got it; times are since the start of the load.
 #[derive(Clone, Copy, Debug)]
-pub struct Arrival {
+pub(crate) struct Arrival {
     /// The number of the topic that it came from.
-    pub topic: usize,
+    pub(crate) topic: usize,
     /// The partition that it came from, numbered through all topics of its consumer.
-    pub partition: i32,
+    pub(crate) partition: i32,
     /// What it says of itself.
-    pub stamp: Stamp,
+    pub(crate) stamp: Stamp,
     /// Its key.
-    pub key: Option<u64>,
+    pub(crate) key: Option<u64>,
     /// Length of its value.
-    pub bytes: usize,
+    pub(crate) bytes: usize,
     /// When the driver learned that its answer could be read, if it tells.
-    pub readable: Option<Duration>,
+    pub(crate) readable: Option<Duration>,
     /// When the application had it.
-    pub delivered: Duration,
+    pub(crate) delivered: Duration,
 }
 
 impl Arrival {
     /// `record` without its times, if it belongs to `run`.
-    pub fn of(run: u32, topic: usize, record: &RecordView<'_>) -> Option<Self> {
+    pub(crate) fn of(run: u32, topic: usize, record: &RecordView<'_>) -> Option<Self> {
         Some(Self {
             topic,
             partition: record.partition,
@@ -182,7 +182,7 @@ impl Arrival {
     }
 
     /// Whether it has the topic, the key and the length that it was sent with.
-    pub fn is_intact(&self, scenario: &Scenario, records: &Records) -> bool {
+    pub(crate) fn is_intact(&self, scenario: &Scenario, records: &Records) -> bool {
         self.bytes == records.value(self.stamp).len()
             && self.key == records.key(self.stamp)
             && self.topic as u64 == topic_of(self.stamp, scenario)

@@ -12,7 +12,7 @@ use std::{
     time::Duration,
 };
 
-use millrace_net::client::error::{ClientError, Kind, Result};
+use millrace_client::error::{ClientError, Kind, Result};
 use serde::{Deserialize, Serialize};
 
 use crate::{
@@ -30,75 +30,75 @@ const TAKEN_WITHIN: Duration = Duration::from_micros(20);
 
 /// What was handed to the drivers.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub struct Handed {
+pub(crate) struct Handed {
     /// Records due in each second from the start, the warm-up included.
-    pub due: Vec<u64>,
+    pub(crate) due: Vec<u64>,
     /// Records that count.
-    pub counted: u64,
+    pub(crate) counted: u64,
     /// The bytes of their values.
-    pub value_bytes: u64,
+    pub(crate) value_bytes: u64,
     /// The settings that another client library reports of itself.
-    pub settings: BTreeMap<String, String>,
+    pub(crate) settings: BTreeMap<String, String>,
     /// Those of them that were late.
-    pub late: u64,
+    pub(crate) late: u64,
     /// How late the latest was.
-    pub latest: Duration,
+    pub(crate) latest: Duration,
     /// How long drivers held up who wanted to hand over a record, for want of room.
-    pub blocked: Duration,
+    pub(crate) blocked: Duration,
     /// By producer, the sequence of its first record that counts.
-    pub first: Vec<u64>,
+    pub(crate) first: Vec<u64>,
     /// Why a producer took no more.
-    pub refused: Option<String>,
+    pub(crate) refused: Option<String>,
     /// How long the commits that count took, in a load with transactions.
-    pub commits: Option<Distribution>,
+    pub(crate) commits: Option<Distribution>,
     /// The records that count, by their due time. This and the next fields are filled only in a
     /// load with faults.
-    pub counted_by_time: Tally,
+    pub(crate) counted_by_time: Tally,
     /// Those of them that were late.
-    pub late_by_time: Tally,
+    pub(crate) late_by_time: Tally,
     /// Those of them that failed.
-    pub failed_by_time: Tally,
+    pub(crate) failed_by_time: Tally,
     /// When partitions acknowledged nothing.
-    pub gaps: Gaps,
+    pub(crate) gaps: Gaps,
     /// The requests, and their throttle times.
     #[serde(default)]
-    pub requests: Requests,
+    pub(crate) requests: Requests,
     /// With shaped batches, the share of the measured time in which the busiest thread worked.
-    pub busy_share: f64,
+    pub(crate) busy_share: f64,
     /// When the write limit stopped the last producer.
-    pub limited_at: Option<Duration>,
+    pub(crate) limited_at: Option<Duration>,
 }
 
 /// One producer's part of the load.
-pub struct Share<'j> {
+pub(crate) struct Share<'j> {
     /// The whole.
-    pub job: &'j Job,
+    pub(crate) job: &'j Job,
     /// Its values and keys.
-    pub records: &'j Records,
+    pub(crate) records: &'j Records,
     /// Its clock.
-    pub clock: Clock,
+    pub(crate) clock: Clock,
     /// Number of the producer.
-    pub number: u32,
+    pub(crate) number: u32,
     /// Its records that have come to their end.
-    pub handed: Handed,
+    pub(crate) handed: Handed,
     /// Where their times go.
-    pub recorder: &'j Mutex<Acknowledgements>,
+    pub(crate) recorder: &'j Mutex<Acknowledgements>,
     /// Acknowledged records of the client set.
-    pub acknowledged: &'j AtomicU64,
+    pub(crate) acknowledged: &'j AtomicU64,
     /// Set when the load is given up.
-    pub over: &'j OnceLock<()>,
+    pub(crate) over: &'j OnceLock<()>,
     /// Set when no more records are to be sent, although the schedule has some.
-    pub is_stopped: &'j AtomicBool,
+    pub(crate) is_stopped: &'j AtomicBool,
 }
 
 impl Share<'_> {
     /// Whether the producer is to send nothing more, and only wait for what it has sent.
-    pub fn is_stopped(&self) -> bool {
+    pub(crate) fn is_stopped(&self) -> bool {
         self.is_stopped.load(Relaxed)
     }
 
     /// Fails when the producer is to stop.
-    pub fn go_on(&self) -> Result<()> {
+    pub(crate) fn go_on(&self) -> Result<()> {
         if self.handed.refused.is_some() || self.over.get().is_some() {
             return Err(ClientError::new(Kind::Closed, "the load was cancelled"));
         }
@@ -107,7 +107,7 @@ impl Share<'_> {
 
     /// Takes down records, each with the number of records in its batch, that were acknowledged or
     /// met with `failure`.
-    pub fn note(
+    pub(crate) fn note(
         &mut self,
         records: impl IntoIterator<Item = (Stamp, Way, usize)>,
         failure: Option<&str>,
@@ -185,7 +185,7 @@ impl Handed {
     }
 
     /// Adds another producer's.
-    pub fn add(&mut self, other: Self) {
+    pub(crate) fn add(&mut self, other: Self) {
         let sum = |mine: &mut Vec<u64>, theirs: Vec<u64>| {
             mine.resize(mine.len().max(theirs.len()), 0);
             mine.iter_mut().zip(theirs).for_each(|(mine, theirs)| *mine += theirs);

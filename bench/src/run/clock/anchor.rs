@@ -7,16 +7,16 @@ const SAMPLES: usize = 16;
 
 /// A monotonic instant paired with its wall-clock time. Later clock changes do not affect it.
 #[derive(Clone, Copy, Debug)]
-pub struct ClockAnchor {
+pub(crate) struct ClockAnchor {
     /// An instant.
-    pub at: Instant,
+    pub(crate) at: Instant,
     /// The wall-clock time of that instant, in nanoseconds since the Unix epoch.
-    pub ns: i64,
+    pub(crate) ns: i64,
 }
 
 impl ClockAnchor {
     /// Anchors the monotonic clock to the current wall-clock time.
-    pub fn wall() -> Self {
+    pub(crate) fn wall() -> Self {
         let sample = |_| {
             let at = Instant::now();
             let wall = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
@@ -30,13 +30,13 @@ impl ClockAnchor {
     }
 
     /// Converts `instant` to a timestamp.
-    pub fn ns_at(&self, instant: Instant) -> i64 {
+    pub(crate) fn ns_at(&self, instant: Instant) -> i64 {
         // One of the two is 0.
         self.ns.saturating_add(signed_ns(instant - self.at) - signed_ns(self.at - instant))
     }
 
     /// Converts the timestamp `ns` to an instant.
-    pub fn instant(&self, ns: i64) -> Instant {
+    pub(crate) fn instant(&self, ns: i64) -> Instant {
         let apart = Duration::from_nanos(ns.abs_diff(self.ns));
         if ns >= self.ns { self.at + apart } else { self.at - apart }
     }

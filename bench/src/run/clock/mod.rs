@@ -10,38 +10,38 @@ use std::{
 
 /// The clock of a load; 0 is its start.
 #[derive(Clone, Copy, Debug)]
-pub struct Clock {
+pub(crate) struct Clock {
     start: Instant,
 }
 
 impl Clock {
     /// Starts with the instant `start`, which may be ahead.
-    pub fn new(start: Instant) -> Self {
+    pub(crate) fn new(start: Instant) -> Self {
         Self { start }
     }
 
     /// The instant 0.
-    pub fn start(&self) -> Instant {
+    pub(crate) fn start(&self) -> Instant {
         self.start
     }
 
     /// The time now; 0 before the start.
-    pub fn now(&self) -> Duration {
+    pub(crate) fn now(&self) -> Duration {
         self.start.elapsed()
     }
 
     /// When that was.
-    pub fn at(&self, instant: Instant) -> Duration {
+    pub(crate) fn at(&self, instant: Instant) -> Duration {
         instant.saturating_duration_since(self.start)
     }
 
     /// Returns once it is `then`.
-    pub fn sleep_until(&self, then: Duration) {
+    pub(crate) fn sleep_until(&self, then: Duration) {
         thread::sleep(self.until(then));
     }
 
     /// The time left until `then`.
-    pub fn until(&self, then: Duration) -> Duration {
+    pub(crate) fn until(&self, then: Duration) -> Duration {
         (self.start + then).saturating_duration_since(Instant::now())
     }
 }
@@ -49,7 +49,7 @@ impl Clock {
 /// Has the kernel wake this thread when it asked to be, not up to 50 microseconds later to save
 /// wake-ups. Where it does not allow that, records are handed over a little later, which the
 /// figures include.
-pub fn wake_on_time() {
+pub(crate) fn wake_on_time() {
     let Ok(thread) = fs::read_link("/proc/thread-self") else { return };
     let Some(id) = thread.file_name().and_then(|id| id.to_str()) else { return };
     let _ = fs::write(format!("/proc/{id}/timerslack_ns"), "1");

@@ -13,22 +13,22 @@ const SLEEP_MAX: Duration = Duration::from_millis(100);
 
 /// A clock, and the flag that cancels its waits.
 #[derive(Clone, Copy)]
-pub struct Timer<'t> {
+pub(crate) struct Timer<'t> {
     clock: Clock,
     is_cancelled: &'t AtomicBool,
 }
 
 impl<'t> Timer<'t> {
-    pub fn new(clock: Clock, is_cancelled: &'t AtomicBool) -> Self {
+    pub(crate) fn new(clock: Clock, is_cancelled: &'t AtomicBool) -> Self {
         Self { clock, is_cancelled }
     }
 
-    pub fn now(&self) -> Duration {
+    pub(crate) fn now(&self) -> Duration {
         self.clock.now()
     }
 
     /// Fails if the load is cancelled.
-    pub fn go_on(&self) -> Result<(), String> {
+    pub(crate) fn go_on(&self) -> Result<(), String> {
         if self.is_cancelled.load(Relaxed) {
             Err("the load was cancelled".to_owned())
         } else {
@@ -36,7 +36,7 @@ impl<'t> Timer<'t> {
         }
     }
 
-    pub fn sleep_until(&self, then: Duration) -> Result<(), String> {
+    pub(crate) fn sleep_until(&self, then: Duration) -> Result<(), String> {
         loop {
             self.go_on()?;
             match self.clock.until(then) {
@@ -47,7 +47,7 @@ impl<'t> Timer<'t> {
     }
 
     /// Repeats `check` after each `interval` until it has a value, for at most `timeout`.
-    pub fn wait_for<T, E: From<String>>(
+    pub(crate) fn wait_for<T, E: From<String>>(
         &self,
         what: &str,
         (timeout, interval): (Duration, Duration),

@@ -5,7 +5,7 @@ use std::{
     time::{Duration, UNIX_EPOCH},
 };
 
-use millrace_net::client::admin::{Admin, EncodedBatch, Operation, Resource};
+use millrace_client::admin::{Admin, EncodedBatch, Operation, Resource};
 
 use super::{
     Step, Stop,
@@ -42,10 +42,10 @@ pub(super) fn batch(records: u16, key_set: u64) -> Step<EncodedBatch> {
 /// A partition of an activity's topic.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Stored {
-    pub partition: i32,
-    pub end: i64,
+    pub(crate) partition: i32,
+    pub(crate) end: i64,
     /// The offset of a late batch in a closed segment, whose keys the next batch has again.
-    pub superseded: i64,
+    pub(crate) superseded: i64,
 }
 
 /// The bytes of the values in `stored`.

@@ -3,7 +3,7 @@
 
 use std::sync::{Mutex, PoisonError};
 
-use millrace_net::client::admin::Admin;
+use millrace_client::admin::Admin;
 
 use super::{Step, Work, task::Task};
 use crate::run::{

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use millrace_net::client::{
+use millrace_client::{
     admin::{Admin, OffsetSpec},
     cluster::PartitionInfo,
 };

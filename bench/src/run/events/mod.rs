@@ -17,8 +17,8 @@ mod traffic;
 
 use std::{ops::Range, time::Duration};
 
-use millrace_net::client::error::ClientError;
-pub use schedule::Schedule;
+use millrace_client::error::ClientError;
+pub(crate) use schedule::Schedule;
 use serde::{Deserialize, Serialize};
 
 use crate::{
@@ -29,20 +29,20 @@ use crate::{
 
 /// What became of one entry of the schedule.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct Occurrence {
-    pub entry: Fault,
+pub(crate) struct Occurrence {
+    pub(crate) entry: Fault,
     /// Since the start of the load; `None` if it did not begin.
-    pub span: Option<Range<Duration>>,
-    pub outcome: Step<Work>,
+    pub(crate) span: Option<Range<Duration>>,
+    pub(crate) outcome: Step<Work>,
 }
 
 /// What an event has done.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct Work {
+pub(crate) struct Work {
     /// In the unit of the event.
-    pub amount: u64,
-    pub rate_per_s: Option<f64>,
-    pub text: String,
+    pub(crate) amount: u64,
+    pub(crate) rate_per_s: Option<f64>,
+    pub(crate) text: String,
 }
 
 impl Work {
@@ -53,13 +53,13 @@ impl Work {
 
 /// Why an event was not done.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub enum Stop {
+pub(crate) enum Stop {
     Skipped(String),
     Failed(String),
     Interrupted,
 }
 
-pub type Step<T = ()> = Result<T, Stop>;
+pub(crate) type Step<T = ()> = Result<T, Stop>;
 
 impl From<String> for Stop {
     fn from(cause: String) -> Self {
@@ -81,14 +81,14 @@ impl From<ClientError> for Stop {
 }
 
 /// `load` with no more replicas than `servers` has brokers, so that it runs on any cluster.
-pub fn fit_replicas(load: &Scenario, servers: &str) -> Result<Scenario, ClientError> {
+pub(crate) fn fit_replicas(load: &Scenario, servers: &str) -> Result<Scenario, ClientError> {
     let mut admin = security::admin(servers, &load.producer_security().build()?)?;
     let brokers = i16::try_from(admin.metadata(Some(&[]))?.brokers.len()).unwrap_or(i16::MAX);
     Ok(Scenario { replication_factor: load.replication_factor.min(brokers), ..load.clone() })
 }
 
 /// The topics that the events of `scenario` may create, if its first topic is called `first`.
-pub fn topics(scenario: &Scenario, first: &str) -> Vec<String> {
+pub(crate) fn topics(scenario: &Scenario, first: &str) -> Vec<String> {
     let has_topic = |(it, _): (Activity, u64)| it.has_data() || it == Activity::TopicChurn;
     let entries = scenario.faults.iter().enumerate();
     let entries = entries.filter(|it| it.1.activity().is_some_and(has_topic));

@@ -12,7 +12,7 @@ use std::{
     time::Duration,
 };
 
-use millrace_net::client::{
+use millrace_client::{
     admin::{Admin, AlterOp, OffsetSpec},
     config::ProducerConfig,
     producer::{Producer, ProducerRecord},

@@ -10,7 +10,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use millrace_net::client::{error::Result, security::ClientSecurity};
+use millrace_client::{error::Result, security::ClientSecurity};
 
 use super::{
     Occurrence, Step, Stop, Work,
@@ -40,7 +40,7 @@ const CALM_MIN: Duration = Duration::from_secs(5);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// The events of one load, ready to run.
-pub struct Schedule<'s> {
+pub(crate) struct Schedule<'s> {
     job: &'s Job,
     target: &'s Target,
     security: ClientSecurity,
@@ -65,7 +65,7 @@ pub(super) fn groups(entries: &[Fault]) -> Vec<(Range<usize>, Duration)> {
 
 impl<'s> Schedule<'s> {
     /// Creates the topics and the old data of the events, for as long as `told` returns true.
-    pub fn prepare(
+    pub(crate) fn prepare(
         job: &'s Job,
         target: &'s Target,
         told: &mut dyn FnMut(Duration, u64) -> bool,
@@ -119,7 +119,7 @@ impl<'s> Schedule<'s> {
     }
 
     /// Runs the whole schedule. Faults are injected even if the load has ended.
-    pub fn run(&self, timer: Timer<'_>) -> (FaultLog, Vec<Occurrence>) {
+    pub(crate) fn run(&self, timer: Timer<'_>) -> (FaultLog, Vec<Occurrence>) {
         let entries = &self.job.scenario.faults;
         let (mut log, mut all, mut previous_end) =
             (FaultLog::default(), Vec::new(), Duration::ZERO);
@@ -150,7 +150,7 @@ impl<'s> Schedule<'s> {
     }
 
     /// Does what the running events ask of the load's own clients.
-    pub fn tend(&self, client_sets: &mut [Box<dyn ClientSet>]) {
+    pub(crate) fn tend(&self, client_sets: &mut [Box<dyn ClientSet>]) {
         self.orders.carry_out(self.job, client_sets);
     }
 

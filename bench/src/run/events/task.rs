@@ -2,7 +2,7 @@
 
 use std::{sync::Arc, thread, time::Duration};
 
-use millrace_net::client::{
+use millrace_client::{
     admin::{Admin, AlterOp, NewTopic, Resource},
     cluster::PartitionInfo,
     config::ClientConfig,
@@ -24,45 +24,45 @@ const SHARED_SETTINGS: [&str; 3] = ["flush.messages", "flush.ms", "min.insync.re
 
 /// One activity of a load.
 pub(super) struct Task<'t> {
-    pub job: &'t Job,
-    pub target: &'t Target,
-    pub security: &'t ClientSecurity,
-    pub timer: Timer<'t>,
-    pub activity: Activity,
+    pub(crate) job: &'t Job,
+    pub(crate) target: &'t Target,
+    pub(crate) security: &'t ClientSecurity,
+    pub(crate) timer: Timer<'t>,
+    pub(crate) activity: Activity,
     /// Its place in the schedule.
-    pub index: usize,
+    pub(crate) index: usize,
     /// In the activity's unit.
-    pub size: u64,
+    pub(crate) size: u64,
     /// Its length or its timeout.
-    pub length: Duration,
+    pub(crate) length: Duration,
     /// The name of its own topic.
-    pub topic: Arc<str>,
+    pub(crate) topic: Arc<str>,
 }
 
 impl Task<'_> {
     /// The client ID differs from the load's, so that they share no quota of a client ID.
-    pub fn client_config(&self) -> ClientConfig {
+    pub(crate) fn client_config(&self) -> ClientConfig {
         let mut config = ClientConfig::new(&self.job.servers);
         config.client_id = format!("millrace-bench-{}", self.activity.name());
         config
     }
 
-    pub fn admin(&self) -> Step<Admin> {
+    pub(crate) fn admin(&self) -> Step<Admin> {
         Ok(Admin::connect_secured(self.client_config(), self.security)?)
     }
 
     /// A client with the credentials of the load's consumers.
-    pub fn reader(&self) -> Step<Admin> {
+    pub(crate) fn reader(&self) -> Step<Admin> {
         let security = self.job.scenario.consumer_security().build()?;
         Ok(Admin::connect_secured(self.client_config(), &security)?)
     }
 
-    pub fn load_topics(&self) -> Vec<&str> {
+    pub(crate) fn load_topics(&self) -> Vec<&str> {
         self.job.topics.iter().map(|it| it.name.as_str()).collect()
     }
 
     /// Its own topic, with the load's replication factor and durability.
-    pub fn new_topic(&self, partitions: u64) -> Step<NewTopic> {
+    pub(crate) fn new_topic(&self, partitions: u64) -> Step<NewTopic> {
         let mut configs = self.job.scenario.topic_configs()?;
         configs.retain(|it| SHARED_SETTINGS.contains(&&*it.0));
         Ok(NewTopic {
@@ -74,18 +74,18 @@ impl Task<'_> {
     }
 
     /// Changes a setting of its own topic.
-    pub fn set(&self, admin: &mut Admin, name: &str, value: &str) -> Step {
+    pub(crate) fn set(&self, admin: &mut Admin, name: &str, value: &str) -> Step {
         let change = AlterOp::Set(name.to_owned(), value.to_owned());
         Ok(admin.alter_configs(&Resource::Topic(self.topic.to_string()), &[change])?)
     }
 
     /// Waits until `is_done`, for at most the activity's timeout.
-    pub fn wait_for(&self, what: &str, mut is_done: impl FnMut() -> Step<bool>) -> Step {
+    pub(crate) fn wait_for(&self, what: &str, mut is_done: impl FnMut() -> Step<bool>) -> Step {
         self.timer.wait_for(what, (self.length, POLL_INTERVAL), || Ok(is_done()?.then_some(())))
     }
 
     /// Waits until each of `pending` `is_done`. A check ends at the first one that is not.
-    pub fn wait_for_each<T>(
+    pub(crate) fn wait_for_each<T>(
         &self,
         what: &str,
         mut pending: &[T],

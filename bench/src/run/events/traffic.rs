@@ -8,7 +8,7 @@ use std::{
     time::Duration,
 };
 
-use millrace_net::client::{
+use millrace_client::{
     admin::{Admin, OffsetSpec},
     group::Partitions,
     links::Links,

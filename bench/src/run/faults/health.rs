@@ -1,6 +1,6 @@
 //! What the nodes report about the load's partitions: who leads them, and whether all are in sync.
 
-use millrace_net::client::{
+use millrace_client::{
     admin::{Admin, Election},
     cluster::{Cluster, PartitionInfo},
     config::ClientConfig,
@@ -14,27 +14,27 @@ use crate::{run::job::Job, target::Nodes};
 const TIMEOUT_MS: u64 = 2_000;
 
 /// The partitions of a load, on the nodes that the benchmark started.
-pub struct Health<'h> {
+pub(crate) struct Health<'h> {
     nodes: &'h dyn Nodes,
     topics: Vec<&'h str>,
 }
 
 /// The indexes of the nodes that lead something.
-pub struct Leaders {
+pub(crate) struct Leaders {
     /// The leader of each partition, starting with partition 0 of the first topic.
-    pub partitions: Vec<usize>,
+    pub(crate) partitions: Vec<usize>,
     /// The leader of the metadata quorum, if the cluster reports it.
-    pub controller: Option<usize>,
+    pub(crate) controller: Option<usize>,
 }
 
 impl<'h> Health<'h> {
     /// Watches the topics of `job`.
-    pub fn new(nodes: &'h dyn Nodes, job: &'h Job) -> Self {
+    pub(crate) fn new(nodes: &'h dyn Nodes, job: &'h Job) -> Self {
         Self { nodes, topics: job.topics.iter().map(|topic| topic.name.as_str()).collect() }
     }
 
     /// The current leaders; `None` unless every partition has one.
-    pub fn leaders(&self) -> Option<Leaders> {
+    pub(crate) fn leaders(&self) -> Option<Leaders> {
         let cluster = self.metadata(0)?;
         let index = |id: i32| self.nodes.listening_on(cluster.brokers.get(&id)?.port);
         let partitions = self.partitions(&cluster)?.into_iter().map(|it| index(it.leader));
@@ -50,7 +50,7 @@ impl<'h> Health<'h> {
     /// sync.
     ///
     /// Every node is asked, because one that was paused or has just started has stale metadata.
-    pub fn is_balanced(&self) -> Option<bool> {
+    pub(crate) fn is_balanced(&self) -> Option<bool> {
         let mut is_balanced = true;
         for index in 0..self.nodes.count() {
             let cluster = self.metadata(index)?;
@@ -66,7 +66,7 @@ impl<'h> Health<'h> {
 
     /// Requests the election of the preferred leaders, which brokers start only every five minutes
     /// by themselves.
-    pub fn hand_back(&self) {
+    pub(crate) fn hand_back(&self) {
         if let Some(mut admin) = self.admin() {
             let _checked_by_is_balanced = admin.elect_leaders(Election::Preferred, None);
         }

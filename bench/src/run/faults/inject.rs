@@ -20,7 +20,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 type Step<T = ()> = Result<T, String>;
 
 /// Injects the faults of one load.
-pub struct Injector<'i> {
+pub(crate) struct Injector<'i> {
     nodes: &'i dyn Nodes,
     health: Health<'i>,
     timer: Timer<'i>,
@@ -30,14 +30,14 @@ pub struct Injector<'i> {
 
 impl<'i> Injector<'i> {
     /// An injector for the faults of `job`.
-    pub fn new(nodes: &'i dyn Nodes, job: &'i Job, timer: Timer<'i>) -> Self {
+    pub(crate) fn new(nodes: &'i dyn Nodes, job: &'i Job, timer: Timer<'i>) -> Self {
         let scale = (job.partitions() as f64 / 200.0).clamp(1.0, 5.0);
         let waits = (WAIT_LIMIT.mul_f64(scale), POLL_INTERVAL.mul_f64(scale));
         Self { nodes, health: Health::new(nodes, job), timer, waits }
     }
 
     /// Injects `fault` now, and adds to `events` one for each node. Leaves no node paused.
-    pub fn run(
+    pub(crate) fn run(
         &self,
         fault: &Fault,
         kind: FaultKind,

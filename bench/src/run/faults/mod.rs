@@ -9,7 +9,7 @@ mod inject;
 
 use std::time::Duration;
 
-pub use inject::Injector;
+pub(crate) use inject::Injector;
 
 use serde::{Deserialize, Serialize};
 
@@ -17,38 +17,38 @@ use crate::{result::FaultKind, scenario::Fault};
 
 /// The time after a node's recovery that still belongs to its fault, in which clients find the new
 /// leaders. The next fault waits for it.
-pub const SETTLE: Duration = Duration::from_millis(500);
+pub(crate) const SETTLE: Duration = Duration::from_millis(500);
 
 /// What was done during one load.
 #[derive(Debug, Default, Serialize, Deserialize)]
-pub struct FaultLog {
+pub(crate) struct FaultLog {
     /// The injected faults, in order.
-    pub events: Vec<Event>,
+    pub(crate) events: Vec<Event>,
     /// Why the schedule was not completed.
-    pub failure: Option<String>,
+    pub(crate) failure: Option<String>,
 }
 
 /// One fault on one node. Times count from the start of the load.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
-pub struct Event {
+pub(crate) struct Event {
     /// Its entry in the schedule.
-    pub fault: Fault,
+    pub(crate) fault: Fault,
     /// What was done to the node.
-    pub kind: FaultKind,
+    pub(crate) kind: FaultKind,
     /// The node's index, from 0.
-    pub node: usize,
+    pub(crate) node: usize,
     /// Whether the node led the metadata quorum, if that is known.
-    pub was_controller: Option<bool>,
+    pub(crate) was_controller: Option<bool>,
     /// How many of the load's partitions it led.
-    pub partitions_led: usize,
+    pub(crate) partitions_led: usize,
     /// When it got the signal.
-    pub began: Duration,
+    pub(crate) began: Duration,
     /// When it was started again or resumed.
-    pub ended: Option<Duration>,
+    pub(crate) ended: Option<Duration>,
     /// When the benchmark asked to hand its partitions back to it; `None` if it still led them.
-    pub handed_back: Option<Duration>,
+    pub(crate) handed_back: Option<Duration>,
     /// When it was in sync and led its partitions again.
-    pub recovered: Option<Duration>,
+    pub(crate) recovered: Option<Duration>,
 }
 
 #[cfg(test)]

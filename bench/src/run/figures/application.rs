@@ -159,12 +159,12 @@ fn rates(scenario: &Scenario, loads: &[Measurement]) -> Vec<RateFigures> {
 }
 
 /// Whether the application built a backlog at any rate of `load`.
-pub fn falls_behind(load: &Measurement, scenario: &Scenario) -> bool {
+pub(crate) fn falls_behind(load: &Measurement, scenario: &Scenario) -> bool {
     rates(scenario, std::slice::from_ref(load)).iter().any(|it| it.keeps_up == Some(false))
 }
 
 /// The time until the replies, if the loads had a reply topic.
-pub fn reply_latency(loads: &[Measurement]) -> Option<Distribution> {
+pub(crate) fn reply_latency(loads: &[Measurement]) -> Option<Distribution> {
     let each = loads.iter().filter_map(|it| it.application.as_ref()?.replies.as_ref());
     each.map(|it| it.latency.clone()).reduce(|mut all, one| {
         all.add(&one);
@@ -174,7 +174,10 @@ pub fn reply_latency(loads: &[Measurement]) -> Option<Distribution> {
 
 /// The same as limits judge it. An unanswered record counts as slower than any limit, unless
 /// another limit says how many may be.
-pub fn judged_reply_latency(scenario: &Scenario, loads: &[Measurement]) -> Option<Distribution> {
+pub(crate) fn judged_reply_latency(
+    scenario: &Scenario,
+    loads: &[Measurement],
+) -> Option<Distribution> {
     let mut latency = reply_latency(loads)?;
     let is_allowance = |it: &String| it.trim_start().to_ascii_lowercase().starts_with("unanswered");
     if !scenario.limit.iter().any(is_allowance) {
@@ -202,7 +205,7 @@ fn add_second(figures: &mut Second, seen: &Observed) {
 }
 
 /// Adds the application's figures to those of its `loads`.
-pub fn add_figures(target: &mut TargetResult, scenario: &Scenario, loads: &[Measurement]) {
+pub(crate) fn add_figures(target: &mut TargetResult, scenario: &Scenario, loads: &[Measurement]) {
     if !scenario.has_application() {
         return;
     }

@@ -18,7 +18,7 @@ pub(crate) const FULL: f64 = 0.9;
 const OWN_CORES_MIN: f64 = 0.5;
 
 /// The medians over `loads`; `None` without shaped batches.
-pub fn figures(loads: &[Measurement], scenario: &Scenario) -> Option<Capacity> {
+pub(crate) fn figures(loads: &[Measurement], scenario: &Scenario) -> Option<Capacity> {
     let median = |of: &dyn Fn(&Measurement) -> Option<f64>| {
         Some(Spread::of(loads.iter().filter_map(of)).median).filter(|it| it.is_finite())
     };
@@ -95,7 +95,7 @@ fn bottleneck(client_busy_share: f64, broker: Option<(f64, f64)>) -> Bottleneck 
 }
 
 /// A notice for each way in which `loads` had another shape or length than was asked for.
-pub fn notices(scenario: &Scenario, loads: &[Measurement]) -> Vec<String> {
+pub(crate) fn notices(scenario: &Scenario, loads: &[Measurement]) -> Vec<String> {
     let mut notices = Vec::new();
     if loads.iter().any(|it| it.handed.limited_at.is_some()) {
         notices.push("a load reached --write-limit, and was shorter than --duration".to_owned());

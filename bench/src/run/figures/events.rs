@@ -89,7 +89,11 @@ fn latencies(load: &Measurement, seconds: impl IntoIterator<Item = u64>) -> Even
 }
 
 /// The calm time and each event of `load`, which is repetition number `repetition`.
-pub fn results(load: &Measurement, scenario: &Scenario, repetition: u32) -> Vec<EventFigures> {
+pub(crate) fn results(
+    load: &Measurement,
+    scenario: &Scenario,
+    repetition: u32,
+) -> Vec<EventFigures> {
     if load.events.is_empty() {
         return Vec::new();
     }
@@ -124,7 +128,7 @@ pub fn results(load: &Measurement, scenario: &Scenario, repetition: u32) -> Vec<
 }
 
 /// The times in which a load with activities need not keep its schedule.
-pub fn spans(load: &Measurement, scenario: &Scenario) -> Vec<Range<Duration>> {
+pub(crate) fn spans(load: &Measurement, scenario: &Scenario) -> Vec<Range<Duration>> {
     let windows = if scenario.has_activities() { windows(load, scenario) } else { Vec::new() };
     let span =
         |it: Window| Duration::from_secs(it.seconds.start)..Duration::from_secs(it.seconds.end);
@@ -132,7 +136,7 @@ pub fn spans(load: &Measurement, scenario: &Scenario) -> Vec<Range<Duration>> {
 }
 
 /// Why `load` is invalid if one of its events has failed.
-pub fn failure(load: &Measurement) -> Option<String> {
+pub(crate) fn failure(load: &Measurement) -> Option<String> {
     load.events.iter().find_map(|it| match &it.outcome {
         Err(Stop::Failed(cause)) => Some(format!("the event \"{}\" failed: {cause}", it.entry)),
         _ => None,

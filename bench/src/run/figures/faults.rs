@@ -32,7 +32,11 @@ impl Event {
 }
 
 /// The effect of each fault of `load`, which is repetition number `repetition`.
-pub fn results(load: &Measurement, scenario: &Scenario, repetition: u32) -> Vec<FaultResult> {
+pub(crate) fn results(
+    load: &Measurement,
+    scenario: &Scenario,
+    repetition: u32,
+) -> Vec<FaultResult> {
     let events = &load.faults.events;
     if events.is_empty() {
         return Vec::new();
@@ -101,7 +105,7 @@ fn delivery(
 /// the schedule leaves them out: a client may block while it reconnects, and a starting node takes
 /// CPU from it. Their latency still counts from their due time. The same holds for the times of
 /// the other `events`.
-pub fn excused(
+pub(crate) fn excused(
     load: &Measurement,
     scenario: &Scenario,
     mut events: Vec<Range<Duration>>,
@@ -119,7 +123,7 @@ pub fn excused(
 }
 
 /// Why `load` is invalid if it ended before its last fault did.
-pub fn overran(load: &Measurement, scenario: &Scenario) -> Option<String> {
+pub(crate) fn overran(load: &Measurement, scenario: &Scenario) -> Option<String> {
     let last = load.faults.events.last()?;
     let ended = last.ended.filter(|ended| *ended >= scenario.end())?;
     Some(format!(

@@ -13,12 +13,12 @@ const LATE_MAX: Duration = Duration::from_millis(250);
 
 /// Whether `load` counts although it may have missed its schedule. The delays are part of the
 /// latency, so they cannot flatter the application.
-pub fn is_on_time_enough(load: &Measurement, scenario: &Scenario) -> bool {
+pub(crate) fn is_on_time_enough(load: &Measurement, scenario: &Scenario) -> bool {
     scenario.has_application() && load.handed.latest <= LATE_MAX
 }
 
 /// Why `load` says nothing about its application. Another rate would not change that.
-pub fn invalid(load: &Measurement, scenario: &Scenario) -> Option<String> {
+pub(crate) fn invalid(load: &Measurement, scenario: &Scenario) -> Option<String> {
     let seen = load.application.as_ref()?;
     if seen.failure.is_some() || load.cut_at.is_some() {
         return seen.failure.clone();
@@ -51,7 +51,7 @@ pub fn invalid(load: &Measurement, scenario: &Scenario) -> Option<String> {
 }
 
 /// Why `load` does not count, although a lower rate might.
-pub fn overloaded(load: &Measurement, scenario: &Scenario) -> Option<String> {
+pub(crate) fn overloaded(load: &Measurement, scenario: &Scenario) -> Option<String> {
     let replies = load.application.as_ref()?.replies.as_ref().filter(|_| load.cut_at.is_none())?;
     if replies.saturated_s > scenario.end().as_secs() / 10 {
         return Some(format!(
@@ -70,7 +70,7 @@ pub fn overloaded(load: &Measurement, scenario: &Scenario) -> Option<String> {
 }
 
 /// What the user should know about the replies and the lag of `load`.
-pub fn notices(load: &Measurement, scenario: &Scenario) -> Vec<String> {
+pub(crate) fn notices(load: &Measurement, scenario: &Scenario) -> Vec<String> {
     let Some(seen) = &load.application else { return Vec::new() };
     let mut notices = Vec::new();
     if let Some(replies) = seen.replies.as_ref().filter(|it| it.last_heard.is_some()) {

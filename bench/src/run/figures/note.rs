@@ -19,12 +19,12 @@ const BLOCKED_SHARE_MIN: f64 = 0.05;
 const NEARLY_ALL: f64 = 0.8;
 
 /// Whether producers waited for room in their buffers to speak of.
-pub fn was_blocked(load: &Measurement, scenario: &Scenario) -> bool {
+pub(crate) fn was_blocked(load: &Measurement, scenario: &Scenario) -> bool {
     load.handed.blocked > scenario.end().mul_f64(BLOCKED_SHARE_MIN)
 }
 
 /// The note on `result`, of which `load` is one.
-pub fn note(result: &TargetResult, load: &Measurement, scenario: &Scenario) -> String {
+pub(crate) fn note(result: &TargetResult, load: &Measurement, scenario: &Scenario) -> String {
     // The mean is that of the outages, so its largest part says nothing about a bottleneck.
     // The same holds for the writes of a backlog, which are not what is measured.
     // Nor is the broker what an application's load measures.

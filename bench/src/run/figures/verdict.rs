@@ -11,30 +11,30 @@ use crate::{
 
 /// What became of the records of one load.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct DeliveryCheck {
+pub(crate) struct DeliveryCheck {
     /// Of those that count.
-    pub delivery: Delivery,
+    pub(crate) delivery: Delivery,
     /// Records of the warm-up that were lost.
-    pub lost_in_warmup: u64,
+    pub(crate) lost_in_warmup: u64,
     /// Acknowledged records that were not read and are not known to be lost, with the warm-up.
-    pub unread: u64,
+    pub(crate) unread: u64,
 }
 
 /// Whether something went wrong that a search must not hide by trying another load.
-pub fn must_not_be_hidden(load: &Measurement, scenario: &Scenario) -> bool {
+pub(crate) fn must_not_be_hidden(load: &Measurement, scenario: &Scenario) -> bool {
     may_have_lost_records(load)
         || load.handed.refused.is_some()
         || findings::invalid(load, scenario).is_some()
 }
 
 /// Whether records were lost, or are missing from a topic that cannot be read.
-pub fn may_have_lost_records(load: &Measurement) -> bool {
+pub(crate) fn may_have_lost_records(load: &Measurement) -> bool {
     let fate = fate(load);
     fate.delivery.lost + fate.lost_in_warmup > 0 || load.search_error.is_some()
 }
 
 /// Counts what became of each record; every subscription is to get them all.
-pub fn fate(load: &Measurement) -> DeliveryCheck {
+pub(crate) fn fate(load: &Measurement) -> DeliveryCheck {
     let (acks, first) = (&load.acks, &load.handed.first);
     let mut fate = DeliveryCheck::default();
     let delivery = &mut fate.delivery;
@@ -59,7 +59,11 @@ pub fn fate(load: &Measurement) -> DeliveryCheck {
 }
 
 /// Why the figures of a load do not count, or `None` when they do.
-pub fn invalid(load: &Measurement, fate: &DeliveryCheck, scenario: &Scenario) -> Option<String> {
+pub(crate) fn invalid(
+    load: &Measurement,
+    fate: &DeliveryCheck,
+    scenario: &Scenario,
+) -> Option<String> {
     // The schedule of a backlog only fixes its size.
     let has_schedule = scenario.mode == Mode::Paced
         && !scenario.has_backlog()
@@ -76,7 +80,7 @@ pub fn invalid(load: &Measurement, fate: &DeliveryCheck, scenario: &Scenario) ->
 }
 
 /// Why a load does not count, whether or not it kept its schedule.
-pub fn broken(load: &Measurement, fate: &DeliveryCheck) -> Option<String> {
+pub(crate) fn broken(load: &Measurement, fate: &DeliveryCheck) -> Option<String> {
     let (handed, acks) = (&load.handed, &load.acks);
     if let Some(cause) = load.loss.as_ref().or(load.faults.failure.as_ref()) {
         return Some(cause.clone());
@@ -112,7 +116,7 @@ pub fn broken(load: &Measurement, fate: &DeliveryCheck) -> Option<String> {
 }
 
 /// Describes the unread records, if the consumers should have read them.
-pub fn unread(load: &Measurement, fate: &DeliveryCheck) -> Option<String> {
+pub(crate) fn unread(load: &Measurement, fate: &DeliveryCheck) -> Option<String> {
     let count =
         Some(fate.unread).filter(|it| *it > 0 && !load.is_unchecked && !load.read.is_empty())?;
     let finding = match &load.search_error {

@@ -17,12 +17,10 @@ use std::{
     time::{Duration, Instant},
 };
 
-use millrace_engine::text::escape_controls;
-use millrace_net::{
-    client::{
-        error::{ClientError, Result},
-        keep_on,
-    },
+use millrace_base::text::escape_controls;
+use millrace_client::{
+    error::{ClientError, Result},
+    keep_on,
     sink::{self, SinkOptions},
 };
 

@@ -7,7 +7,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use millrace_net::client::{
+use millrace_client::{
     admin::Admin,
     error::{ClientError, Kind, Result},
     group::{Committed, Offsets},
@@ -20,12 +20,12 @@ const JOIN_LIMIT: Duration = Duration::from_secs(90);
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The name of a subscription's group.
-pub fn name(job: &Job, subscription: usize) -> String {
+pub(crate) fn name(job: &Job, subscription: usize) -> String {
     format!("millrace-bench-{:08x}-{subscription}", job.run)
 }
 
 /// The names of all groups of `job`.
-pub fn names(job: &Job) -> impl Iterator<Item = String> {
+pub(crate) fn names(job: &Job) -> impl Iterator<Item = String> {
     let has_groups = job.scenario.is_queue() || job.scenario.joins_groups();
     (0..job.subscriptions()).filter(move |_| has_groups).map(|it| name(job, it))
 }
@@ -39,7 +39,7 @@ fn starts(job: &Job) -> Offsets {
 }
 
 /// Creates the groups of `job`, if it has any, at the offsets where its records will begin.
-pub fn create(admin: &mut Admin, job: &Job) -> Result<()> {
+pub(crate) fn create(admin: &mut Admin, job: &Job) -> Result<()> {
     let deadline = Instant::now() + JOIN_LIMIT;
     names(job).try_for_each(|group| {
         loop {
@@ -61,7 +61,7 @@ pub fn create(admin: &mut Admin, job: &Job) -> Result<()> {
 
 /// Waits until all members of each consumer group have their partitions, so that the load does not
 /// measure the joins. `check` fails if the wait is to end.
-pub fn await_members(
+pub(crate) fn await_members(
     admin: &mut Admin,
     job: &Job,
     check: &mut dyn FnMut() -> Result<()>,
@@ -83,14 +83,14 @@ pub fn await_members(
 }
 
 /// The number of members of a consumer group, if they have all partitions of `job`.
-pub fn settled_members(admin: &mut Admin, job: &Job, group: &str) -> Result<Option<usize>> {
+pub(crate) fn settled_members(admin: &mut Admin, job: &Job, group: &str) -> Result<Option<usize>> {
     let group = admin.describe_group(group)?;
     let assigned: usize = group.members.iter().map(|it| it.partitions.len()).sum();
     Ok((group.state == "Stable" && assigned == job.partitions()).then_some(group.members.len()))
 }
 
 /// By how much the consumer groups have advanced their committed offsets, if there are any.
-pub fn committed(admin: &mut Admin, job: &Job) -> Option<u64> {
+pub(crate) fn committed(admin: &mut Admin, job: &Job) -> Option<u64> {
     let starts = job.scenario.joins_groups().then(|| starts(job))?;
     let advanced = |group: String| {
         let offsets = admin.group_offsets(&group).ok()?;
@@ -103,6 +103,6 @@ pub fn committed(admin: &mut Admin, job: &Job) -> Option<u64> {
 }
 
 /// Deletes the groups. One that stays changes no figure.
-pub fn delete(admin: &mut Admin, job: &Job) {
+pub(crate) fn delete(admin: &mut Admin, job: &Job) {
     names(job).for_each(|group| drop(admin.delete_group(&group)));
 }

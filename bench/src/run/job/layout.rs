@@ -10,17 +10,17 @@ use crate::{payload::Stamp, scenario::Scenario};
 
 /// A topic of a load, or a consumer's part of it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct TopicPart {
+pub(crate) struct TopicPart {
     /// Its position among the load's topics.
-    pub number: usize,
+    pub(crate) number: usize,
     /// Its name.
-    pub name: String,
+    pub(crate) name: String,
     /// The partitions to read, each with its end before the load; none of a null sink.
-    pub starts: Vec<(i32, i64)>,
+    pub(crate) starts: Vec<(i32, i64)>,
 }
 
 /// The topics of client `number` among so many `clients`.
-pub fn topics_of(
+pub(crate) fn topics_of(
     topics: &[TopicPart],
     number: usize,
     clients: usize,
@@ -29,7 +29,7 @@ pub fn topics_of(
 }
 
 /// What consumer `number` among the `consumers` of one subscription reads.
-pub fn parts_of(topics: &[TopicPart], number: usize, consumers: usize) -> Vec<TopicPart> {
+pub(crate) fn parts_of(topics: &[TopicPart], number: usize, consumers: usize) -> Vec<TopicPart> {
     let part = |topic: &TopicPart| {
         let sharing = consumers.saturating_sub(topic.number).div_ceil(topics.len()).max(1);
         let starts = topic.starts.iter().copied().skip(number / topics.len()).step_by(sharing);
@@ -39,7 +39,7 @@ pub fn parts_of(topics: &[TopicPart], number: usize, consumers: usize) -> Vec<To
 }
 
 /// The number of the topic that a record is sent to.
-pub fn topic_of(stamp: Stamp, scenario: &Scenario) -> u64 {
+pub(crate) fn topic_of(stamp: Stamp, scenario: &Scenario) -> u64 {
     let (topics, producers) = (u64::from(scenario.topics), u64::from(scenario.producers));
     let first = u64::from(stamp.producer) % topics;
     first + stamp.sequence % (topics - first).div_ceil(producers) * producers

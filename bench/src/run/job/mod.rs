@@ -5,7 +5,7 @@ pub(super) mod layout;
 
 use std::sync::Arc;
 
-use millrace_net::client::{
+use millrace_client::{
     error::Result,
     murmur2::{murmur2, to_positive},
 };
@@ -22,40 +22,40 @@ use crate::{
 
 /// One load on one target.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct Job {
+pub(crate) struct Job {
     /// The load.
-    pub scenario: Scenario,
+    pub(crate) scenario: Scenario,
     /// When its records are due.
-    pub arrivals: Timetable,
+    pub(crate) arrivals: Timetable,
     /// The values, if they come from a file or a topic.
-    pub samples: Vec<Vec<u8>>,
+    pub(crate) samples: Vec<Vec<u8>>,
     /// Addresses to ask first.
-    pub servers: String,
+    pub(crate) servers: String,
     /// Where the records go.
-    pub topics: Vec<TopicPart>,
+    pub(crate) topics: Vec<TopicPart>,
     /// Number that its records bear.
-    pub run: u32,
+    pub(crate) run: u32,
     /// Whether the consumers keep their latencies where a checkpoint finds them.
-    pub is_live: bool,
+    pub(crate) is_live: bool,
     /// What no worker gets.
     #[serde(skip)]
-    pub local: LocalParts,
+    pub(crate) local: LocalParts,
 }
 
 /// The parts of a load that exist only in the process that leads it.
 #[derive(Clone, Debug, Default)]
-pub struct LocalParts {
-    pub application: Option<Arc<Application>>,
-    pub live: Option<Arc<LiveFigures>>,
+pub(crate) struct LocalParts {
+    pub(crate) application: Option<Arc<Application>>,
+    pub(crate) live: Option<Arc<LiveFigures>>,
 }
 
 /// The position of one client set among all. Producers, then consumers, are assigned round-robin.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
-pub struct SetPosition {
+pub(crate) struct SetPosition {
     /// From 0.
-    pub number: usize,
+    pub(crate) number: usize,
     /// The number of client sets.
-    pub count: usize,
+    pub(crate) count: usize,
 }
 
 impl SetPosition {
@@ -66,7 +66,7 @@ impl SetPosition {
 
 impl Job {
     /// With a number of its own; fails when the scenario's trace cannot be read.
-    pub fn new(scenario: &Scenario, servers: &str, topics: Vec<TopicPart>) -> Result<Self> {
+    pub(crate) fn new(scenario: &Scenario, servers: &str, topics: Vec<TopicPart>) -> Result<Self> {
         Ok(Self {
             scenario: scenario.clone(),
             arrivals: scenario.timetable()?,
@@ -80,7 +80,7 @@ impl Job {
     }
 
     /// The same for a load with one topic, which is read from `starts` on.
-    pub fn on_topic(
+    pub(crate) fn on_topic(
         scenario: &Scenario,
         servers: &str,
         name: &str,
@@ -90,13 +90,13 @@ impl Job {
     }
 
     /// The number of partitions to read.
-    pub fn partitions(&self) -> usize {
+    pub(crate) fn partitions(&self) -> usize {
         self.topics.iter().map(|topic| topic.starts.len()).sum()
     }
 
     /// The partition of a record with a key, by the hash that all drivers use. `None` without a key
     /// or for a null sink.
-    pub fn partition_of(&self, stamp: Stamp, records: &Records) -> Option<Partition> {
+    pub(crate) fn partition_of(&self, stamp: Stamp, records: &Records) -> Option<Partition> {
         let topic = usize::try_from(layout::topic_of(stamp, &self.scenario)).ok()?;
         let partitions = u32::try_from(self.topics.get(topic)?.starts.len()).ok()?;
         let hash = to_positive(murmur2(&records.key(stamp)?.to_be_bytes()));
@@ -104,14 +104,14 @@ impl Job {
     }
 
     /// The names of the topics that producer `number` sends to in turn.
-    pub fn topics_of(&self, number: u32) -> Vec<&str> {
+    pub(crate) fn topics_of(&self, number: u32) -> Vec<&str> {
         let own =
             layout::topics_of(&self.topics, number as usize, self.scenario.producers as usize);
         own.map(|topic| topic.name.as_str()).collect()
     }
 
     /// How often every record is read: once, afterwards, where nobody asked for consumers.
-    pub fn subscriptions(&self) -> usize {
+    pub(crate) fn subscriptions(&self) -> usize {
         match self.scenario.consumers {
             _ if self.partitions() == 0 || self.scenario.has_own_records() => 0,
             0 => usize::from(self.scenario.subscriptions > 0),
@@ -120,12 +120,12 @@ impl Job {
     }
 
     /// The numbers of a client set's producers.
-    pub fn producers(&self, place: SetPosition) -> impl Iterator<Item = u32> {
+    pub(crate) fn producers(&self, place: SetPosition) -> impl Iterator<Item = u32> {
         (0..self.scenario.producers).filter(move |number| place.has(*number as usize))
     }
 
     /// Says how many of `count` workers get no client, if any.
-    pub fn idle_workers(&self, count: usize) -> Option<String> {
+    pub(crate) fn idle_workers(&self, count: usize) -> Option<String> {
         let places = (0..count).map(|number| SetPosition { number, count });
         let idle =
             places.filter(|it| self.producers(*it).count() + self.consumers(*it).count() == 0);
@@ -137,7 +137,7 @@ impl Job {
     }
 
     /// Whether the members of consumer groups get their partitions before the load starts.
-    pub fn joins_first(&self) -> bool {
+    pub(crate) fn joins_first(&self) -> bool {
         self.scenario.joins_groups() && self.scenario.consumer_delay_s == 0
     }
 
@@ -151,7 +151,10 @@ impl Job {
 
     /// Subscription and partitions of each of a client set's consumers; there is none without a
     /// partition, unless a share group assigns them.
-    pub fn consumers(&self, place: SetPosition) -> impl Iterator<Item = (usize, Vec<TopicPart>)> {
+    pub(crate) fn consumers(
+        &self,
+        place: SetPosition,
+    ) -> impl Iterator<Item = (usize, Vec<TopicPart>)> {
         // A consumer of another client library reads only one topic.
         let least = if self.scenario.driver == Driver::Native { 1 } else { self.topics.len() };
         let is_queue = self.scenario.is_queue();

@@ -11,7 +11,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use millrace_net::client::{
+use millrace_client::{
     error::{ClientError, Result},
     murmur2::murmur2,
 };
@@ -50,36 +50,36 @@ pub(super) struct Leader {
 }
 
 impl Leader {
-    pub fn of(hosts: &Hosts) -> Option<Self> {
+    pub(crate) fn of(hosts: &Hosts) -> Option<Self> {
         let (workers, servers) = (hosts.workers().to_vec(), hosts.worker_servers());
         hosts.leader().map(|_| Self { workers, servers, clocks: Vec::new(), loss: None })
     }
 
-    pub fn name(&self) -> &str {
+    pub(crate) fn name(&self) -> &str {
         self.workers[0].name()
     }
 
     /// The address at which the leader reaches the brokers behind `servers`.
-    pub fn servers(&self, servers: &str) -> String {
+    pub(crate) fn servers(&self, servers: &str) -> String {
         self.servers.as_deref().unwrap_or(servers).to_owned()
     }
 
-    pub fn loss(&self) -> Option<String> {
+    pub(crate) fn loss(&self) -> Option<String> {
         self.loss.clone()
     }
 
     /// Each worker's clock against the leader's, with its largest error so far.
-    pub fn clocks(&self) -> Vec<WorkerClock> {
+    pub(crate) fn clocks(&self) -> Vec<WorkerClock> {
         self.clocks.clone()
     }
 
-    pub fn call<T: DeserializeOwned>(&self, request: LeadRequest) -> Result<T> {
+    pub(crate) fn call<T: DeserializeOwned>(&self, request: LeadRequest) -> Result<T> {
         self.workers[0].call(&Message::<(), (), _>::Lead(request), &|| true)
     }
 
     /// As [`super::measure::measure`]. If the leader is lost, the workers' last checkpoints
     /// stand in for the result.
-    pub fn measure(
+    pub(crate) fn measure(
         &mut self,
         (scenario, samples): (&Scenario, &[Vec<u8>]),
         (target, may_be_small): (&Target, bool),

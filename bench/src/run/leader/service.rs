@@ -8,7 +8,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use millrace_net::client::{
+use millrace_client::{
     error::{ClientError, Result},
     security::SecuritySettings,
 };
@@ -60,14 +60,14 @@ pub(in crate::run) enum LeadRequest {
 /// One load to lead.
 #[derive(Serialize, Deserialize)]
 pub(in crate::run) struct Order {
-    pub scenario: Scenario,
-    pub samples: Vec<Vec<u8>>,
-    pub target: TargetPlace,
-    pub may_be_small: bool,
+    pub(crate) scenario: Scenario,
+    pub(crate) samples: Vec<Vec<u8>>,
+    pub(crate) target: TargetPlace,
+    pub(crate) may_be_small: bool,
     /// How the names of its temporary topics start.
-    pub prefix: String,
+    pub(crate) prefix: String,
     /// How many of the linked hosts run clients. They come last.
-    pub workers: usize,
+    pub(crate) workers: usize,
 }
 
 /// How far a load is.
@@ -81,9 +81,9 @@ pub(super) enum Step {
 #[derive(Serialize, Deserialize)]
 pub(super) struct Outcome {
     /// An error without a text is an interruption.
-    pub load: std::result::Result<Measurement, Option<String>>,
-    pub clocks: Vec<WorkerClock>,
-    pub loss: Option<String>,
+    pub(crate) load: std::result::Result<Measurement, Option<String>>,
+    pub(crate) clocks: Vec<WorkerClock>,
+    pub(crate) loss: Option<String>,
 }
 
 /// What a worker needs to lead.
@@ -108,12 +108,12 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 }
 
 impl LeaderService {
-    pub fn new(security: SecuritySettings) -> Self {
+    pub(crate) fn new(security: SecuritySettings) -> Self {
         let (hosts, cleaner, progress, load) = Default::default();
         Self { security, hosts, cleaner, progress, load }
     }
 
-    pub fn link(&self, invitations: &[(String, Invitation)]) -> Result<()> {
+    pub(crate) fn link(&self, invitations: &[(String, Invitation)]) -> Result<()> {
         let hosts = invitations.iter().map(|(name, invitation)| invitation.follow(name));
         *lock(&self.hosts) = hosts.collect::<Result<_>>()?;
         let mut clean_up = Command::new("/proc/self/exe");
@@ -122,7 +122,7 @@ impl LeaderService {
         Ok(())
     }
 
-    pub fn handle(&self, request: LeadRequest) -> Result<Value> {
+    pub(crate) fn handle(&self, request: LeadRequest) -> Result<Value> {
         let secured = |load: &Scenario| with_credentials(load, &self.security);
         Ok(match request {
             LeadRequest::Facts => json!(host::facts()),
@@ -167,7 +167,7 @@ impl LeaderService {
 
     /// Stops the load of a runner that is gone. In a container, no other process would outlive this
     /// one to delete the topics.
-    pub fn end(&self) {
+    pub(crate) fn end(&self) {
         let _nobody_asks = self.poll(false, CLEAN_UP_LIMIT);
     }
 }

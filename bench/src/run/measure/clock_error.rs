@@ -5,12 +5,12 @@ use std::{cmp::Reverse, time::Duration};
 use crate::run::measurement::{Measurement, end_to_end};
 
 /// The notice of a load without those latencies.
-pub const WITHHELD: &str = "end-to-end latency is withheld, because the error of the workers' \
-    clocks is over half of its median, or over 1 % of the records seemed to arrive before they \
-    were due; lead the loads from the workers' network, or use one worker";
+pub(crate) const WITHHELD: &str = "end-to-end latency is withheld, because the error of the \
+    workers' clocks is over half of its median, or over 1 % of the records seemed to arrive before \
+    they were due; lead the loads from the workers' network, or use one worker";
 
 /// `errors` has that of each client set. A record passes at most two of their clocks.
-pub fn withhold_if_swamped(load: &mut Measurement, errors: impl Iterator<Item = Duration>) {
+pub(crate) fn withhold_if_swamped(load: &mut Measurement, errors: impl Iterator<Item = Duration>) {
     let mut errors: Vec<_> = errors.collect();
     errors.sort_unstable_by_key(|it| Reverse(*it));
     let ([one, other, ..], Some(latency)) = (&errors[..], end_to_end(std::slice::from_ref(load)))

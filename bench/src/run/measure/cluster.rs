@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use millrace_net::client::{admin::NewTopic, error::Result};
+use millrace_client::{admin::NewTopic, error::Result};
 use serde::{Deserialize, Serialize};
 
 use crate::{
@@ -19,22 +19,22 @@ use crate::{
 #[derive(Clone, Serialize, Deserialize)]
 pub(crate) struct ClusterCheck {
     /// What is known without the clusters.
-    pub found: Preflight,
-    pub loads: Vec<Scenario>,
-    pub addresses: Vec<String>,
+    pub(crate) found: Preflight,
+    pub(crate) loads: Vec<Scenario>,
+    pub(crate) addresses: Vec<String>,
     /// Whether the clients have the credentials of the loads.
-    pub knows_clients: bool,
+    pub(crate) knows_clients: bool,
     /// The metrics that must exist.
-    pub metrics: Option<Endpoint>,
+    pub(crate) metrics: Option<Endpoint>,
 }
 
 impl ClusterCheck {
     /// The same check with each load changed.
-    pub fn with_loads(self, change: impl Fn(&Scenario) -> Result<Scenario>) -> Result<Self> {
+    pub(crate) fn with_loads(self, change: impl Fn(&Scenario) -> Result<Scenario>) -> Result<Self> {
         Ok(Self { loads: self.loads.iter().map(change).collect::<Result<_>>()?, ..self })
     }
 
-    pub fn run(self) -> Result<Preflight> {
+    pub(crate) fn run(self) -> Result<Preflight> {
         let Self { mut found, loads, addresses, knows_clients, metrics } = self;
         let has_groups = loads.iter().any(|it| it.joins_groups() || it.is_queue());
         let mut applications = BTreeSet::new();

@@ -11,7 +11,7 @@ use std::{
     time::{Duration, Instant, SystemTime},
 };
 
-use millrace_net::client::{
+use millrace_client::{
     admin::{Admin, NewTopic, OffsetSpec},
     error::{ClientError, Result},
     security::ClientSecurity,
@@ -60,7 +60,7 @@ const REPLICATION_TIMEOUT: Duration = Duration::from_secs(45);
 /// # Errors
 /// When the target cannot be reached or refuses the topic, or a worker fails. What else goes wrong
 /// is in what returns.
-pub fn measure(
+pub(crate) fn measure(
     (scenario, samples): (&Scenario, &[Vec<u8>]),
     (target, may_be_small): (&Target, bool),
     local: LocalParts,
@@ -159,7 +159,7 @@ fn temporaries(
 }
 
 /// Deletes the temporary topics of `load`, whose names start with `prefix`.
-pub fn delete_topics(load: &Scenario, servers: &str, prefix: &str) -> Result<()> {
+pub(crate) fn delete_topics(load: &Scenario, servers: &str, prefix: &str) -> Result<()> {
     let names = topic::names(prefix, load.topics);
     let topics = [events::topics(load, &names[0]), names].concat();
     Temporaries::new(load, servers, &topics, Vec::new()).delete()
@@ -184,7 +184,7 @@ fn conclude(
 }
 
 /// Names the topics that a failed load could not delete. Callers compare with [`interrupted`].
-pub fn with_leftover(error: ClientError, prefix: &str) -> ClientError {
+pub(crate) fn with_leftover(error: ClientError, prefix: &str) -> ClientError {
     if error == interrupted() {
         return error;
     }
@@ -227,7 +227,7 @@ fn starts(admin: &mut Admin, topics: &[Topic]) -> Result<Vec<TopicPart>> {
 }
 
 /// Has `client_sets` do `job`, and takes account of the broker of `target`; fails as [`measure`].
-pub fn load(
+pub(crate) fn load(
     job: &Job,
     client_sets: &mut [Box<dyn ClientSet>],
     target: Option<&Target>,

@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use millrace_net::client::{
+use millrace_client::{
     admin::OffsetSpec, config::IsolationLevel, consumer::RecordView, error::Result,
 };
 
@@ -26,7 +26,7 @@ use crate::{
 const CHECK_INTERVAL: i64 = 4_096;
 
 /// Fills in which of the missing records of `load` are only unread.
-pub fn find(job: &Job, load: &mut Measurement, told: Told<'_>) {
+pub(crate) fn find(job: &Job, load: &mut Measurement, told: Told<'_>) {
     let acknowledged = &load.acks.ledger;
     let is_complete = |read: &Read| acknowledged.missing_in(&read.received.ledger, &[]) == 0;
     if load.is_unchecked || load.read.iter().all(is_complete) {

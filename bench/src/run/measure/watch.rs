@@ -6,7 +6,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use millrace_net::client::error::{ClientError, Result};
+use millrace_client::error::{ClientError, Result};
 
 use crate::{
     accounting::{Sample, process::Usage},
@@ -31,7 +31,7 @@ pub(crate) const DRAIN_LIMIT: Duration = Duration::from_secs(3);
 
 /// Gets each full second of a load as it passes, with the records acknowledged in it; says whether
 /// to go on.
-pub type Told<'t> = &'t mut dyn FnMut(Duration, u64) -> bool;
+pub(crate) type Told<'t> = &'t mut dyn FnMut(Duration, u64) -> bool;
 
 /// Takes the sample of a time since the start, given what the clients have used.
 pub(crate) type Sampler<'s> = &'s mut dyn FnMut(Duration, Usage) -> Sample;

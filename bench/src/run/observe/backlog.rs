@@ -16,7 +16,7 @@ use crate::{
 
 /// The counters at one end of the read.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
-pub struct Counters {
+pub(crate) struct Counters {
     broker_cpu: Option<Duration>,
     client_cpu: Duration,
     disk_read_bytes: Option<u64>,
@@ -25,7 +25,7 @@ pub struct Counters {
 impl Counters {
     /// Now, of the processes `brokers` and of clients that have used `client`. The disks count only
     /// if a broker is on this host.
-    pub fn take(brokers: &[u32], client: Usage) -> Self {
+    pub(crate) fn take(brokers: &[u32], client: Usage) -> Self {
         let each = brokers.iter().filter_map(|pid| Some(Usage::of(*pid)?.cpu));
         let broker_cpu = each.reduce(Duration::saturating_add);
         let disk_read_bytes = broker_cpu.and_then(|_| disk_read_bytes());
@@ -33,7 +33,7 @@ impl Counters {
     }
 
     /// Adds the brokers and the disks of another host.
-    pub fn with_host(self, other: Self) -> Self {
+    pub(crate) fn with_host(self, other: Self) -> Self {
         let disk_read_bytes = both(self.disk_read_bytes, other.disk_read_bytes);
         Self { broker_cpu: both(self.broker_cpu, other.broker_cpu), disk_read_bytes, ..self }
     }
@@ -41,19 +41,19 @@ impl Counters {
 
 /// The read of one load's backlog.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
-pub struct BacklogRead {
+pub(crate) struct BacklogRead {
     /// When the consumers were let go, since the start of the load.
-    pub began: Duration,
+    pub(crate) began: Duration,
     /// The counters just before that.
-    pub before: Counters,
+    pub(crate) before: Counters,
     /// The counters after the last record.
-    pub after: Counters,
+    pub(crate) after: Counters,
 }
 
 impl BacklogRead {
     /// A repetition with only the figures of the backlog, given what each subscription `read`.
     /// It has none if nothing arrived.
-    pub fn figures(&self, read: &[Read], record_bytes: f64) -> Repetition {
+    pub(crate) fn figures(&self, read: &[Read], record_bytes: f64) -> Repetition {
         let bytes = read.iter().map(|it| it.bytes).sum::<u64>() as f64;
         let ended = read.iter().map(|it| it.last_delivered).max().unwrap_or_default();
         let duration = ended.saturating_sub(self.began);

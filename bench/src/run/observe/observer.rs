@@ -35,21 +35,21 @@ const FACTS: [&str; 9] = [
 
 /// A broker, as the cluster describes it.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct BrokerPlace {
-    pub address: String,
-    pub log_directory: Option<String>,
+pub(crate) struct BrokerPlace {
+    pub(crate) address: String,
+    pub(crate) log_directory: Option<String>,
 }
 
 /// The brokers that a host has found among its processes.
 #[derive(Default)]
-pub struct Found {
-    pub pids: Vec<u32>,
+pub(crate) struct Found {
+    pub(crate) pids: Vec<u32>,
     log_directory: Option<String>,
 }
 
 impl Found {
     /// Takes the brokers of this host out of `brokers`.
-    pub fn among(brokers: &mut Vec<BrokerPlace>) -> Self {
+    pub(crate) fn among(brokers: &mut Vec<BrokerPlace>) -> Self {
         let mut found = Self::default();
         brokers.retain(|broker| {
             let Some(pid) = process_behind(&broker.address) else { return true };
@@ -63,7 +63,7 @@ impl Found {
     }
 
     /// The hardware and the kernel, with the version and the disk of the first broker.
-    pub fn facts(&self) -> BTreeMap<String, String> {
+    pub(crate) fn facts(&self) -> BTreeMap<String, String> {
         let mut facts = host::facts();
         facts.retain(|name, _| FACTS.contains(&name.as_str()));
         let Some(&pid) = self.pids.first() else { return facts };
@@ -81,7 +81,7 @@ impl Found {
 
 /// Observes the host of this process.
 #[derive(Default)]
-pub struct Observer {
+pub(crate) struct Observer {
     pids: Vec<u32>,
     /// Nodes that count in place of `pids`, because a fault may replace their processes.
     nodes: Option<Arc<LocalNodes>>,
@@ -91,7 +91,7 @@ pub struct Observer {
 
 impl Observer {
     /// Counts the processes `brokers` with their children, each once.
-    pub fn new(brokers: &[u32], nodes: Option<Arc<LocalNodes>>) -> Self {
+    pub(crate) fn new(brokers: &[u32], nodes: Option<Arc<LocalNodes>>) -> Self {
         let mut pids: Vec<u32> = brokers.iter().copied().flat_map(process::tree).collect();
         pids.sort_unstable();
         pids.dedup();
@@ -99,24 +99,24 @@ impl Observer {
     }
 
     /// Also counts the devices that hold these log `directories`.
-    pub fn watch_disks(&mut self, directories: &[PathBuf]) {
+    pub(crate) fn watch_disks(&mut self, directories: &[PathBuf]) {
         self.disks = LogDisks::of(directories);
     }
 
-    pub fn disk_sample(&self) -> Option<DiskSample> {
+    pub(crate) fn disk_sample(&self) -> Option<DiskSample> {
         self.disks.sample()
     }
 
-    pub fn start_timers(&mut self, clock: Clock, warmup: Duration, broker_cpus: &[usize]) {
+    pub(crate) fn start_timers(&mut self, clock: Clock, warmup: Duration, broker_cpus: &[usize]) {
         self.timers = Timers::start(clock, warmup, broker_cpus);
     }
 
     /// The usage of this process without that of the timers.
-    pub fn without_timers(&self, all: Usage) -> Usage {
+    pub(crate) fn without_timers(&self, all: Usage) -> Usage {
         Usage { cpu: all.cpu.saturating_sub(self.timers.cpu()), ..all }
     }
 
-    pub fn sample(&self, at: Duration, clients: Option<Usage>) -> Sample {
+    pub(crate) fn sample(&self, at: Duration, clients: Option<Usage>) -> Sample {
         let sample = Sample { client: clients, ..Sample::take(at, &self.pids, Usage::default()) };
         let Some((usage, switches)) = self.nodes.as_ref().map(|it| it.usage()) else {
             return sample;
@@ -124,11 +124,11 @@ impl Observer {
         Sample { broker: Some(usage), broker_switches: Some(switches), ..sample }
     }
 
-    pub fn backlog_counters(&self, clients: Usage) -> Counters {
+    pub(crate) fn backlog_counters(&self, clients: Usage) -> Counters {
         Counters::take(&self.pids, clients)
     }
 
-    pub fn stop_timers(&mut self) -> Stalls {
+    pub(crate) fn stop_timers(&mut self) -> Stalls {
         std::mem::take(&mut self.timers).finish()
     }
 }

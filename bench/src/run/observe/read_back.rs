@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use millrace_net::client::{
+use millrace_client::{
     admin::{Admin, OffsetSpec},
     config::{ConsumerConfig, IsolationLevel},
     consumer::Consumer,
@@ -20,7 +20,7 @@ const BYTES: usize = 512 << 10;
 
 /// Totals over some stored batches.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub struct BatchSample {
+pub(crate) struct BatchSample {
     batches: u64,
     records: u64,
     stored_bytes: u64,
@@ -33,7 +33,7 @@ pub struct BatchSample {
 
 impl BatchSample {
     /// Reads batches from the middle of what `job` wrote to its first topic.
-    pub fn read(admin: &mut Admin, job: &Job, security: &ClientSecurity) -> Result<Self> {
+    pub(crate) fn read(admin: &mut Admin, job: &Job, security: &ClientSecurity) -> Result<Self> {
         let mut sample = Self::default();
         let Some(topic) = job.topics.first() else { return Ok(sample) };
         let mut offsets = Consumer::connect_secured(ConsumerConfig::new(&job.servers), security)?;
@@ -76,7 +76,9 @@ impl BatchSample {
     }
 
     /// The figures of several samples together.
-    pub fn figures<'s>(samples: impl Iterator<Item = &'s Self> + Clone) -> Option<StoredBatches> {
+    pub(crate) fn figures<'s>(
+        samples: impl Iterator<Item = &'s Self> + Clone,
+    ) -> Option<StoredBatches> {
         let sum = |of: fn(&Self) -> u64| samples.clone().map(of).sum::<u64>();
         let count = sum(|it| it.batches);
         let (records, stored) = (sum(|it| it.records) as f64, sum(|it| it.stored_bytes) as f64);
@@ -92,7 +94,7 @@ impl BatchSample {
 }
 
 /// A notice for each thing that `scenario` asks for and that did not run on `topic`.
-pub fn differences(scenario: &Scenario, topic: &Topic) -> Vec<String> {
+pub(crate) fn differences(scenario: &Scenario, topic: &Topic) -> Vec<String> {
     if scenario.needs_existing_topics() {
         return Vec::new();
     }

@@ -15,7 +15,7 @@ use std::{
     time::Duration,
 };
 
-use millrace_net::client::keep_on;
+use millrace_client::keep_on;
 use serde::{Deserialize, Serialize};
 
 use crate::{
@@ -66,9 +66,9 @@ impl Pauses {
 
 /// What a timer saw of one load.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub struct Stalls {
+pub(crate) struct Stalls {
     /// The longest stall that began in each second, including the warm-up.
-    pub by_second: Vec<Duration>,
+    pub(crate) by_second: Vec<Duration>,
     /// The time after the warm-up, to which the other fields refer.
     watched: Duration,
     stalls: Pauses,
@@ -95,7 +95,7 @@ impl Stalls {
     }
 
     /// Of two timers that ran at once, the one that saw more stalls, with the seconds of both.
-    pub fn worse(self, other: Self) -> Self {
+    pub(crate) fn worse(self, other: Self) -> Self {
         let (mut worse, better) =
             if self.stalls.total > other.stalls.total { (self, other) } else { (other, self) };
         better.by_second.into_iter().enumerate().for_each(|(at, it)| worse.note_second(at, it));
@@ -103,7 +103,7 @@ impl Stalls {
     }
 
     /// The figures of several loads together, without the host's CPU time.
-    pub fn figures<'s>(loads: impl Iterator<Item = &'s Self>) -> Option<HostFigures> {
+    pub(crate) fn figures<'s>(loads: impl Iterator<Item = &'s Self>) -> Option<HostFigures> {
         let mut all = Self::default();
         for load in loads {
             all.watched += load.watched;
@@ -130,14 +130,14 @@ struct Shared {
 
 /// The timer threads of one load. They end with this value.
 #[derive(Default)]
-pub struct Timers {
+pub(crate) struct Timers {
     shared: Arc<Shared>,
     threads: Vec<JoinHandle<Stalls>>,
 }
 
 impl Timers {
     /// Starts one on the CPUs of this thread, and one on `broker_cpus` if there are any.
-    pub fn start(clock: Clock, warmup: Duration, broker_cpus: &[usize]) -> Self {
+    pub(crate) fn start(clock: Clock, warmup: Duration, broker_cpus: &[usize]) -> Self {
         let shared = Arc::new(Shared::default());
         let spawn = |cpus: Option<Vec<usize>>| {
             let shared = shared.clone();
@@ -153,11 +153,11 @@ impl Timers {
     }
 
     /// The CPU time that the timers have used, which is not the clients'.
-    pub fn cpu(&self) -> Duration {
+    pub(crate) fn cpu(&self) -> Duration {
         Duration::from_nanos(self.shared.cpu_ns.load(Relaxed))
     }
 
-    pub fn finish(mut self) -> Stalls {
+    pub(crate) fn finish(mut self) -> Stalls {
         self.shared.is_over.store(true, Relaxed);
         let each = self.threads.drain(..).filter_map(|thread| thread.join().ok());
         each.reduce(Stalls::worse).unwrap_or_default()

@@ -12,7 +12,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use millrace_net::client::error::{ClientError, Result};
+use millrace_client::error::{ClientError, Result};
 use serde::de::DeserializeOwned;
 
 use self::request::{Request, without_credentials};
@@ -56,7 +56,7 @@ pub(super) struct Remote {
 }
 
 impl Remote {
-    pub fn new(host: Arc<Host>, servers: Option<String>) -> Self {
+    pub(crate) fn new(host: Arc<Host>, servers: Option<String>) -> Self {
         Self {
             clock: WorkerClock { worker: host.name().to_owned(), ..WorkerClock::default() },
             host,
@@ -71,7 +71,7 @@ impl Remote {
     }
 
     /// Greets the worker at `address`; fails when there is none, or it refuses.
-    pub fn connect(address: &str, secret: &str) -> Result<Self> {
+    pub(crate) fn connect(address: &str, secret: &str) -> Result<Self> {
         let socket = TcpStream::connect(address).map_err(|error| {
             ClientError::invalid(format!(
                 "cannot connect to worker {address}: {error}; start `millrace bench worker` there"

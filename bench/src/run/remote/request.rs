@@ -2,7 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use millrace_net::client::{
+use millrace_client::{
     error::{ClientError, Result},
     security::{PROTOCOL, SecuritySettings},
 };
@@ -48,12 +48,12 @@ pub(crate) enum Request {
 }
 
 impl Request {
-    pub fn send_to<T: DeserializeOwned>(self, host: &Host) -> Result<T> {
+    pub(crate) fn send_to<T: DeserializeOwned>(self, host: &Host) -> Result<T> {
         host.call(&Message::<_>::Load(self), &|| true)
     }
 
     /// Returns `None` for a host that fails.
-    pub fn send_to_all<T: DeserializeOwned>(self, hosts: &[Arc<Host>]) -> Vec<Option<T>> {
+    pub(crate) fn send_to_all<T: DeserializeOwned>(self, hosts: &[Arc<Host>]) -> Vec<Option<T>> {
         let responses = Host::call_all(hosts, &Message::<_>::Load(self), &|| true);
         responses.into_iter().map(Result::ok).collect()
     }

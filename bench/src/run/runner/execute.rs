@@ -5,7 +5,7 @@ use std::{
     time::{Duration, SystemTime, UNIX_EPOCH},
 };
 
-use millrace_net::client::{
+use millrace_client::{
     allowed_cpus,
     error::{ClientError, Result},
     keep_on,
@@ -135,7 +135,7 @@ impl Runner<'_> {
         self.place_clients(&mut host)?;
         self.preheat(scenario.points()?)?;
         let manifest = Manifest {
-            started_at: format!("{:.0}", millrace_engine::text::utc(began)),
+            started_at: format!("{:.0}", millrace_base::text::utc(began)),
             command: std::env::args_os().map(|word| word.display().to_string()).collect(),
 
             seed: scenario.seed,

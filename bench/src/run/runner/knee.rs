@@ -1,6 +1,6 @@
 //! The highest rate at which a latency stays under a bound.
 
-use millrace_net::client::error::Result;
+use millrace_client::error::Result;
 
 use super::{Runner, order, search::search};
 use crate::{

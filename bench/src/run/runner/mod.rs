@@ -11,7 +11,7 @@ pub(super) mod tune;
 
 use std::{fmt, sync::Arc, time::Duration};
 
-use millrace_net::client::error::Result;
+use millrace_client::error::Result;
 
 use super::{
     application::Application,
@@ -77,7 +77,7 @@ impl fmt::Display for Progress<'_> {
 }
 
 /// A callback that receives the progress once a second and returns whether to continue.
-pub type ProgressCallback<'a> = &'a dyn Fn(&Progress<'_>) -> bool;
+pub(crate) type ProgressCallback<'a> = &'a dyn Fn(&Progress<'_>) -> bool;
 
 /// Puts loads on targets, from this process or by workers.
 pub struct Runner<'r> {

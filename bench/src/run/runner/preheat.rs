@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use millrace_net::client::error::Result;
+use millrace_client::error::Result;
 
 use super::Runner;
 use crate::{
@@ -15,8 +15,8 @@ use crate::{
 };
 
 /// The seconds over which CPU time per record is measured, and how many steps Java's client gets.
-pub const STEP_S: u64 = 5;
-pub const JAVA_STEPS: usize = 3;
+pub(crate) const STEP_S: u64 = 5;
+pub(crate) const JAVA_STEPS: usize = 3;
 
 /// A light load runs for several steps, because creating its topic may take longer than one.
 const STEPS_PER_LOAD_MAX: u64 = 8;
@@ -158,7 +158,7 @@ fn has_settled(cpu_us: &[f64]) -> bool {
 }
 
 /// Names the JVMs that may have been measured too early.
-pub fn notice(preheats: &[Preheat]) -> Option<String> {
+pub(crate) fn notice(preheats: &[Preheat]) -> Option<String> {
     let names = Vec::from_iter(preheats.iter().filter(|it| !it.settled).map(|it| &*it.name));
     (!names.is_empty()).then(|| {
         format!(

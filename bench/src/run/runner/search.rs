@@ -3,7 +3,7 @@
 //! Owns the stop rule, which is [`KNEE_RULE`](crate::result::KNEE_RULE). A rate is given a second
 //! load because noise only ever makes a latency worse, and one stall would halve the answer.
 
-use millrace_net::client::error::Result;
+use millrace_client::error::Result;
 
 /// The search ends when a rate that fails is at most this many times one that holds.
 const CLOSE: f64 = 1.05;

@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use millrace_net::client::error::{ClientError, Kind, Result};
+use millrace_client::error::{ClientError, Kind, Result};
 
 use super::search::search;
 use crate::{
@@ -37,21 +37,21 @@ const ATTEMPTS: usize = 3;
 const STEP_DOWN: f64 = 0.8;
 
 /// Runs one load.
-pub type Measure<'m> = &'m mut dyn FnMut(&Scenario) -> Result<Measurement>;
+pub(crate) type Measure<'m> = &'m mut dyn FnMut(&Scenario) -> Result<Measurement>;
 
 /// The loads that count for one target, with the scenario as it was run.
-pub struct Measured {
+pub(crate) struct Measured {
     /// The figures.
-    pub result: TargetResult,
+    pub(crate) result: TargetResult,
     /// The load, at a fixed rate if the rate was searched.
-    pub scenario: Scenario,
+    pub(crate) scenario: Scenario,
     /// One for each repetition.
-    pub loads: Vec<Measurement>,
+    pub(crate) loads: Vec<Measurement>,
 }
 
 impl Measured {
     /// Summarizes the `loads` of the target `name`.
-    pub fn new(name: &str, scenario: Scenario, loads: Vec<Measurement>) -> Self {
+    pub(crate) fn new(name: &str, scenario: Scenario, loads: Vec<Measurement>) -> Self {
         Self { result: summary::target(name, &scenario, &loads), scenario, loads }
     }
 
@@ -81,7 +81,7 @@ impl Measured {
 
 /// Searches from the rate of `scenario` on, and measures the target `name` at the rate found. The
 /// result has an application's figures at each rate that was tried.
-pub fn sustained(name: &str, scenario: &Scenario, measure: Measure<'_>) -> Result<Measured> {
+pub(crate) fn sustained(name: &str, scenario: &Scenario, measure: Measure<'_>) -> Result<Measured> {
     let mut tried: Vec<(f64, RateFigures)> = Vec::new();
     let mut found = search_and_measure(scenario, &mut |scenario| {
         let loads = (0..scenario.repetitions).map(|_| measure(&scenario));

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use millrace_net::client::error::{ClientError, Result};
+use millrace_client::error::{ClientError, Result};
 
 use super::Runner;
 use crate::{
@@ -172,12 +172,15 @@ impl Plan {
 }
 
 /// Each kind of load of an exploration, and about how often it runs on each target.
-pub fn tuning_loads(scenario: &Scenario, question: Question) -> Result<Vec<(Scenario, u32)>> {
+pub(crate) fn tuning_loads(
+    scenario: &Scenario,
+    question: Question,
+) -> Result<Vec<(Scenario, u32)>> {
     Ok(Plan::new(scenario, question)?.loads())
 }
 
 /// The first load that an exploration gives to the real client, if it uses that client.
-pub fn real_client_check(scenario: &Scenario, question: Question) -> Option<Scenario> {
+pub(crate) fn real_client_check(scenario: &Scenario, question: Question) -> Option<Scenario> {
     let load = Plan::new(scenario, question).ok()?.check(scenario.client().driver()).ok();
     load.filter(|_| question.confirm_duration_s > 0 && !question.no_real_client)
 }

@@ -16,7 +16,7 @@ pub(super) struct OfEvent {
 
 impl OfEvent {
     /// `None` if `name` does not start with the name of an event.
-    pub fn named(name: &str) -> Option<Parsed<Self>> {
+    pub(crate) fn named(name: &str) -> Option<Parsed<Self>> {
         let (event, figure) = name.split_once('.').unwrap_or((name, ""));
         let event = event_names().find(|it| *it == event.replace('_', "-"))?;
         let has_rate = Activity::named(event).is_some_and(Activity::is_timed);
@@ -39,12 +39,12 @@ impl OfEvent {
         Some(Ok(Self { event, figure }))
     }
 
-    pub fn is_rate(self) -> bool {
+    pub(crate) fn is_rate(self) -> bool {
         self.figure == EventFigure::Rate
     }
 
     /// Reads a bound on the rate, which must have the event's unit.
-    pub fn parse_rate(self, text: &str) -> Parsed<f64> {
+    pub(crate) fn parse_rate(self, text: &str) -> Parsed<f64> {
         match (Rate::parse(text), self.counts_bytes()) {
             (Ok(Rate::Bytes(bytes)), true) => Ok(bytes as f64),
             (Ok(Rate::Records(count)), false) => Ok(count),
@@ -57,24 +57,24 @@ impl OfEvent {
         Activity::named(self.event).is_some_and(Activity::has_data)
     }
 
-    pub fn is_in(self, scenario: &Scenario) -> bool {
+    pub(crate) fn is_in(self, scenario: &Scenario) -> bool {
         scenario.faults.iter().any(|it| self.event == CALM || it.name() == self.event)
     }
 
-    pub fn needs_consumers(self) -> bool {
+    pub(crate) fn needs_consumers(self) -> bool {
         self.figure == EventFigure::EndToEndP99
     }
 
-    pub fn measured(self, target: &TargetResult) -> Option<f64> {
+    pub(crate) fn measured(self, target: &TargetResult) -> Option<f64> {
         self.figure.worst(target.events_named(self.event))
     }
 
-    pub fn format(self) -> fn(f64) -> String {
+    pub(crate) fn format(self) -> fn(f64) -> String {
         units::of_event(self.event, self.figure)
     }
 
     /// Why `target` lacks the figure, unless that is for lack of records.
-    pub fn why_missing(self, target: &TargetResult) -> Option<String> {
+    pub(crate) fn why_missing(self, target: &TargetResult) -> Option<String> {
         let undone = target.events_named(self.event).find(|it| it.status != EventStatus::Done);
         undone.map(|it| format!("{} was not done: {}", it.name, it.outcome)).or_else(|| {
             (self.figure == EventFigure::Recovery)

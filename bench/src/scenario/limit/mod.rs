@@ -4,8 +4,8 @@
 
 mod event;
 
-use millrace_engine::text::escape_controls;
-use millrace_net::client::error::{ClientError, Result};
+use millrace_base::text::escape_controls;
+use millrace_client::error::{ClientError, Result};
 
 use self::event::OfEvent;
 use super::fields::Scenario;
@@ -58,11 +58,11 @@ impl Statistic {
 }
 
 /// The latencies of a target, of which its figures have only some percentiles.
-pub struct Latencies<'l> {
-    pub ack: &'l Distribution,
-    pub end_to_end: Option<Distribution>,
-    pub commit: Option<Distribution>,
-    pub reply: Option<Distribution>,
+pub(crate) struct Latencies<'l> {
+    pub(crate) ack: &'l Distribution,
+    pub(crate) end_to_end: Option<Distribution>,
+    pub(crate) commit: Option<Distribution>,
+    pub(crate) reply: Option<Distribution>,
 }
 
 #[derive(Clone, Copy)]
@@ -87,7 +87,7 @@ enum Figure {
 }
 
 /// A bound on one figure: a lower one for the rate, and an upper one for all others.
-pub struct Limit<'t> {
+pub(crate) struct Limit<'t> {
     text: &'t str,
     name: &'t str,
     figure: Figure,
@@ -129,7 +129,7 @@ fn refusal(text: &str, cause: &str) -> ClientError {
 }
 
 impl<'t> Limit<'t> {
-    pub fn parse(text: &'t str) -> Result<Self> {
+    pub(crate) fn parse(text: &'t str) -> Result<Self> {
         let is_sign = |letter| matches!(letter, '<' | '>' | '=');
         let at = text
             .find(is_sign)
@@ -182,7 +182,7 @@ impl<'t> Limit<'t> {
     }
 
     /// Fails if `scenario` does not measure the figure.
-    pub fn check_against(&self, scenario: &Scenario) -> Result<()> {
+    pub(crate) fn check_against(&self, scenario: &Scenario) -> Result<()> {
         let cause = match self.figure {
             Figure::Reply(_) | Figure::Replies { .. } if scenario.reply_topic.is_empty() => {
                 "this load has no replies; add --reply-topic"
@@ -211,7 +211,7 @@ impl<'t> Limit<'t> {
         Err(refusal(self.text, cause))
     }
 
-    pub fn judge(&self, target: &TargetResult, latencies: &Latencies<'_>) -> LimitCheck {
+    pub(crate) fn judge(&self, target: &TargetResult, latencies: &Latencies<'_>) -> LimitCheck {
         let (measured, format): (_, fn(f64) -> String) = match self.figure {
             Figure::Ack(it) => (it.of(Some(latencies.ack)), units::duration),
             Figure::EndToEnd(it) => (it.of(latencies.end_to_end.as_ref()), units::duration),

@@ -9,15 +9,14 @@ pub(crate) use self::{reader::Reader, writer::Writer};
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Record {
     /// Its key.
-    pub key: Vec<u8>,
+    pub(crate) key: Vec<u8>,
     /// Its value. `None` is a tombstone, which deletes the earlier records with this key.
-    pub value: Option<Vec<u8>>,
+    pub(crate) value: Option<Vec<u8>>,
 }
 
 impl Record {
     /// Length of its key and value, in bytes.
-    #[must_use]
-    pub fn bytes(&self) -> usize {
+    pub(crate) fn bytes(&self) -> usize {
         self.key.len() + self.value.as_ref().map_or(0, Vec::len)
     }
 }

@@ -17,13 +17,11 @@ use crate::types::TopicId;
 /// Partitions by topic; a topic without any is not in it.
 pub type Assignment = BTreeMap<TopicId, BTreeSet<i32>>;
 
-impl Assignor {
-    /// What each of `readers` is to have, in their order.
-    pub(super) fn assign(self, readers: &Readers<'_>) -> Vec<Assignment> {
-        match self {
-            Self::Uniform => uniform::assign(readers),
-            Self::Range => range::assign(readers),
-        }
+/// What each of `readers` is to have, in their order.
+pub(super) fn assign(assignor: Assignor, readers: &Readers<'_>) -> Vec<Assignment> {
+    match assignor {
+        Assignor::Uniform => uniform::assign(readers),
+        Assignor::Range => range::assign(readers),
     }
 }
 

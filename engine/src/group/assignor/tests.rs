@@ -60,7 +60,7 @@ fn check_whole(readers: &Readers<'_>, assignments: &[Assignment]) {
 fn a_range_is_of_neighbours_and_the_same_in_equal_topics() {
     let (names, topics) = (names(3), topics(&[7, 7]));
     let (reads, before) = (vec![vec![1, 2]; 3], vec![Assignment::new(); 3]);
-    let assigned = Assignor::Range.assign(&readers(&names, &reads, &before, &topics));
+    let assigned = super::assign(Assignor::Range, &readers(&names, &reads, &before, &topics));
     let both = |range: std::ops::Range<i32>| {
         [1, 2].map(|number| (topic(number), range.clone().collect())).into_iter().collect()
     };
@@ -73,7 +73,7 @@ fn static_members_have_their_range_by_their_own_names() {
     let mut readers = readers(&names, &[vec![1], vec![1], vec![1]], &before, &topics);
     readers.all[1].instance_id = Some("b");
     readers.all[2].instance_id = Some("a");
-    let assigned = Assignor::Range.assign(&readers);
+    let assigned = super::assign(Assignor::Range, &readers);
     let parts = assigned.iter().map(|assignment| assignment[&topic(1)].first().copied());
     assert_eq!(parts.collect::<Vec<_>>(), [Some(2), Some(1), Some(0)]);
 }
@@ -84,10 +84,10 @@ fn a_newcomer_takes_its_share_and_no_other_partition_moves() {
     let reads = vec![vec![1, 2]; 4];
     let nothing = vec![Assignment::new(); 4];
     let three = readers(&names[..3], &reads, &nothing, &topics);
-    let mut before = Assignor::Uniform.assign(&three);
+    let mut before = super::assign(Assignor::Uniform, &three);
     assert!(before.iter().all(|assignment| load(assignment) == 4));
     before.push(Assignment::new());
-    let after = Assignor::Uniform.assign(&readers(&names, &reads, &before, &topics));
+    let after = super::assign(Assignor::Uniform, &readers(&names, &reads, &before, &topics));
     assert!(after.iter().all(|assignment| load(assignment) == 3));
     for (before, after) in before.iter().zip(&after).take(3) {
         for (topic, partitions) in after {
@@ -114,8 +114,8 @@ fn whoever_reads_whatever_all_is_shared_out_evenly() {
                 .map(|_| if is_alike { all.clone() } else { some(&mut random) })
                 .collect();
             let readers = readers(&names, &reads, &before, &topics);
-            check_whole(&readers, &Assignor::Range.assign(&readers));
-            let assigned = Assignor::Uniform.assign(&readers);
+            check_whole(&readers, &super::assign(Assignor::Range, &readers));
+            let assigned = super::assign(Assignor::Uniform, &readers);
             check_whole(&readers, &assigned);
             // Nobody has two more than another who could take one of them.
             for (giver, from) in assigned.iter().enumerate() {

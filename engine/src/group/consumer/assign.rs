@@ -7,7 +7,7 @@ use std::{
 
 use super::{
     super::{
-        assignor::{Assignment, Assignor, Reader, Readers},
+        assignor::{self, Assignment, Assignor, Reader, Readers},
         members,
         record::consumer::Matches,
         topics::View,
@@ -29,7 +29,7 @@ pub(super) struct Inputs {
 impl Inputs {
     /// The target of each member, in their order.
     pub(super) fn assign(&self, members: &[Candidate]) -> Vec<Assignment> {
-        self.assignor.assign(&self.readers(members, &Assignment::new()))
+        assignor::assign(self.assignor, &self.readers(members, &Assignment::new()))
     }
 
     /// The members as assignors see them. Those who say the same are looked at once.

@@ -21,7 +21,8 @@ pub(super) struct Deletion {
 
 impl Coordinator {
     /// Removes all offsets of a deleted topic at once.
-    pub fn forget_topic(&mut self, topic: &str) -> Actions {
+    #[cfg(test)]
+    pub(crate) fn forget_topic(&mut self, topic: &str) -> Actions {
         let mut out = Actions::default();
         self.forget_now(&[topic.into()].into(), &mut out);
         out

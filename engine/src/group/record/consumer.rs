@@ -42,8 +42,7 @@ pub enum Part {
 
 impl Part {
     /// Whether it says something, and takes nothing back.
-    #[must_use]
-    pub fn is_said(&self) -> bool {
+    pub(crate) fn is_said(&self) -> bool {
         match self {
             Self::Epoch(value) => value.is_some(),
             Self::Partitions(value) => value.is_some(),
@@ -60,9 +59,9 @@ impl Part {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Epoch {
     /// Grows with each change of members, subscriptions or topics.
-    pub epoch: i32,
+    pub(crate) epoch: i32,
     /// Of the topics that were subscribed to: see [`crate::group::Topics`].
-    pub metadata_hash: i64,
+    pub(crate) metadata_hash: i64,
 }
 
 /// What a member says of itself.
@@ -92,9 +91,9 @@ pub struct Profile {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Classic {
     /// `session.timeout.ms`.
-    pub session_timeout_ms: i32,
+    pub(crate) session_timeout_ms: i32,
     /// The protocols that it speaks, best first, each with its metadata.
-    pub protocols: Vec<(String, Opaque)>,
+    pub(crate) protocols: Vec<(String, Opaque)>,
 }
 
 /// How far a member has followed its group.
@@ -102,20 +101,20 @@ pub struct Classic {
 pub struct Standing {
     /// The epoch that it is told, 0 for one that has just come, or -2 for a static member that is
     /// away for a while.
-    pub epoch: i32,
+    pub(crate) epoch: i32,
     /// The epoch before, with which it comes again where it missed the answer.
-    pub previous_epoch: i32,
+    pub(crate) previous_epoch: i32,
     /// What it waits for.
-    pub phase: Phase,
+    pub(crate) phase: Phase,
     /// The partitions that it may read.
-    pub assigned: Assignment,
+    pub(crate) assigned: Assignment,
     /// Those that it is to give up, and owns until it says that it has.
-    pub revoking: Assignment,
+    pub(crate) revoking: Assignment,
 }
 
 /// What a member waits for; the numbers are Kafka's.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Phase {
+pub(crate) enum Phase {
     /// Nothing.
     #[default]
     Stable,
@@ -129,16 +128,15 @@ pub enum Phase {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Matches {
     /// Their names.
-    pub topics: BTreeSet<String>,
+    pub(crate) topics: BTreeSet<String>,
     /// The version of the topics that were looked at.
-    pub version: i64,
+    pub(crate) version: i64,
     /// When they were, in ms since the Unix epoch.
-    pub timestamp_ms: i64,
+    pub(crate) timestamp_ms: i64,
 }
 
 /// The record that says `part` of a group.
-#[must_use]
-pub fn record(group: &str, part: &Part) -> Record {
+pub(crate) fn record(group: &str, part: &Part) -> Record {
     let (kind, name, value) = match part {
         Part::Epoch(epoch) => (EPOCH, None, epoch.as_ref().map(epoch_value)),
         Part::Partitions(topics) => (PARTITIONS, None, topics.map(|()| no_partitions())),

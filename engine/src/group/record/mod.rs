@@ -73,44 +73,43 @@ pub struct StoredOffset {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct StoredGroup {
     /// What kind of group it is.
-    pub protocol_type: String,
+    pub(crate) protocol_type: String,
     /// Number of the generation.
-    pub generation: i32,
+    pub(crate) generation: i32,
     /// The protocol in use.
-    pub protocol: Option<String>,
+    pub(crate) protocol: Option<String>,
     /// Member id of the leader.
-    pub leader: Option<String>,
+    pub(crate) leader: Option<String>,
     /// Since when it is in its state, in ms since the Unix epoch, or -1.
-    pub state_timestamp_ms: i64,
+    pub(crate) state_timestamp_ms: i64,
     /// Its members.
-    pub members: Vec<StoredMember>,
+    pub(crate) members: Vec<StoredMember>,
 }
 
 /// A member with its part of the assignment.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct StoredMember {
+pub(crate) struct StoredMember {
     /// Its member id.
-    pub member_id: String,
+    pub(crate) member_id: String,
     /// Its instance id, if static.
-    pub instance_id: Option<String>,
+    pub(crate) instance_id: Option<String>,
     /// `client.id`.
-    pub client_id: String,
+    pub(crate) client_id: String,
     /// Where it is.
-    pub client_host: String,
+    pub(crate) client_host: String,
     /// How long it may take to join, in ms.
-    pub rebalance_timeout_ms: i32,
+    pub(crate) rebalance_timeout_ms: i32,
     /// `session.timeout.ms`.
-    pub session_timeout_ms: i32,
+    pub(crate) session_timeout_ms: i32,
     /// Its metadata for the protocol in use.
-    pub subscription: Opaque,
+    pub(crate) subscription: Opaque,
     /// Its part.
-    pub assignment: Opaque,
+    pub(crate) assignment: Opaque,
 }
 
 /// The record of an offset committed at `commit_timestamp_ms`, which expires at
 /// `expire_timestamp_ms` unless that is -1.
-#[must_use]
-pub fn offset(
+pub(crate) fn offset(
     group: &str,
     committed: &Committed,
     commit_timestamp_ms: i64,
@@ -133,8 +132,7 @@ pub fn offset(
 }
 
 /// The record that takes back a committed offset.
-#[must_use]
-pub fn offset_deleted(group: &str, topic: &str, partition: i32) -> Record {
+pub(crate) fn offset_deleted(group: &str, topic: &str, partition: i32) -> Record {
     Record { key: offset_key(group, topic, partition), value: None }
 }
 
@@ -147,8 +145,7 @@ fn offset_key(group: &str, topic: &str, partition: i32) -> Vec<u8> {
 }
 
 /// The record of a group's generation.
-#[must_use]
-pub fn group(id: &str, stored: &StoredGroup) -> Record {
+pub(crate) fn group(id: &str, stored: &StoredGroup) -> Record {
     let mut value = Writer::new(GROUP_VERSION);
     value.string(&stored.protocol_type);
     value.i32(stored.generation);
@@ -170,8 +167,7 @@ pub fn group(id: &str, stored: &StoredGroup) -> Record {
 }
 
 /// The record that takes back a group.
-#[must_use]
-pub fn group_deleted(id: &str) -> Record {
+pub(crate) fn group_deleted(id: &str) -> Record {
     Record { key: group_key(id), value: None }
 }
 

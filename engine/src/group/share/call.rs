@@ -13,7 +13,6 @@ use crate::{
 
 /// ShareGroupHeartbeat. Optional fields are `None` if they have not changed.
 #[derive(Clone, Debug, Default)]
-#[non_exhaustive]
 pub struct Heartbeat {
     /// The group's ID.
     pub group: String,
@@ -33,7 +32,6 @@ pub struct Heartbeat {
 
 /// The stored metadata of a member.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Profile {
     /// `client.rack`.
     pub rack_id: Option<String>,
@@ -47,7 +45,6 @@ pub struct Profile {
 
 /// ShareGroupDescribe, for one group.
 #[derive(Clone, Debug, Default)]
-#[non_exhaustive]
 pub struct Describe {
     /// The group's ID.
     pub group: String,
@@ -55,7 +52,6 @@ pub struct Describe {
 
 /// The response to [`Describe`].
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Described {
     /// Empty or stable.
     pub state: State,
@@ -69,7 +65,6 @@ pub struct Described {
 
 /// A member in [`Described`].
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct DescribedMember {
     /// Its ID.
     pub member_id: String,
@@ -83,7 +78,6 @@ pub struct DescribedMember {
 
 /// DescribeShareGroupOffsets, for one group. The response has the share-partitions that exist.
 #[derive(Clone, Debug, Default)]
-#[non_exhaustive]
 pub struct DescribeOffsets {
     /// The group's ID.
     pub group: String,
@@ -123,7 +117,6 @@ impl Position {
 
 /// AlterShareGroupOffsets. It creates the group if there is none.
 #[derive(Clone, Debug, Default)]
-#[non_exhaustive]
 pub struct ResetOffsets {
     /// The group's ID.
     pub group: String,
@@ -136,7 +129,6 @@ pub struct ResetOffsets {
 
 /// DeleteShareGroupOffsets. The response has those of the topics for which the group had state.
 #[derive(Clone, Debug, Default)]
-#[non_exhaustive]
 pub struct DeleteOffsets {
     /// The group's ID.
     pub group: String,

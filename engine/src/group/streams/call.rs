@@ -10,7 +10,6 @@ use crate::group::call::Refusal;
 
 /// What a member does with a task.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-#[non_exhaustive]
 pub enum Role {
     /// It processes the task's records.
     Active,
@@ -39,7 +38,6 @@ pub type EndpointPartitions = BTreeMap<Endpoint, BTreeMap<(Role, Arc<str>), BTre
 
 /// StreamsGroupHeartbeat. Optional fields are `None` if they have not changed.
 #[derive(Clone, Debug, Default)]
-#[non_exhaustive]
 pub struct Heartbeat {
     /// The group's ID.
     pub group: String,
@@ -79,7 +77,6 @@ pub struct Heartbeat {
 
 /// The response to a [`Heartbeat`].
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct HeartbeatResponse {
     /// The member's epoch from now on.
     pub epoch: i32,
@@ -103,7 +100,6 @@ pub struct HeartbeatResponse {
 
 /// Why a [`Heartbeat`] failed. It has then changed nothing.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum HeartbeatError {
     /// A cause that other types of group have too.
     Refused(Refusal),
@@ -121,7 +117,6 @@ impl From<Refusal> for HeartbeatError {
 
 /// A condition that a member is told of.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Status {
     /// Which one.
     pub code: StatusCode,
@@ -131,7 +126,6 @@ pub struct Status {
 
 /// The kinds of [`Status`], with Kafka's numbers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum StatusCode {
     /// The member's topology is older than the group's.
     StaleTopology = 0,
@@ -149,7 +143,6 @@ pub enum StatusCode {
 
 /// The stored metadata of a member.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Profile {
     /// `group.instance.id`.
     pub instance_id: Option<String>,
@@ -173,7 +166,6 @@ pub struct Profile {
 
 /// StreamsGroupDescribe, for one group.
 #[derive(Clone, Debug, Default)]
-#[non_exhaustive]
 pub struct Describe {
     /// The group's ID.
     pub group: String,
@@ -181,7 +173,6 @@ pub struct Describe {
 
 /// The response to a [`Describe`].
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct DescribedGroup {
     /// Kafka's name of its state.
     pub state: &'static str,
@@ -197,7 +188,6 @@ pub struct DescribedGroup {
 
 /// A member of a [`DescribedGroup`].
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct DescribedMember {
     /// Its ID.
     pub member_id: String,

@@ -9,7 +9,6 @@ use crate::limits::{STREAMS_SUBTOPOLOGY_ID_BYTES_MAX, STREAMS_TOPOLOGY_ENTRIES_M
 
 /// The topics that an application reads and writes.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Topology {
     /// The version of the topology, which the application chooses.
     pub epoch: i32,
@@ -19,7 +18,6 @@ pub struct Topology {
 
 /// A part of a topology. Its task N reads partition N of each of its input topics.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Subtopology {
     /// Its name in the topology.
     pub id: Arc<str>,
@@ -37,7 +35,6 @@ pub struct Subtopology {
 
 /// A topic that the broker creates for an application.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct InternalTopic {
     /// Its name.
     pub name: String,
@@ -51,7 +48,6 @@ pub struct InternalTopic {
 
 /// Input topics that must have the same partition count.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct CopartitionGroup {
     /// Indexes into [`Subtopology::sources`].
     pub sources: Vec<i16>,
@@ -64,8 +60,7 @@ pub(super) type Counts<'a> = BTreeMap<&'a str, i32>;
 
 impl Topology {
     /// Every topic that it names.
-    #[must_use]
-    pub fn topics(&self) -> BTreeSet<&str> {
+    pub(crate) fn topics(&self) -> BTreeSet<&str> {
         self.subtopologies.iter().flat_map(Subtopology::topics).collect()
     }
 

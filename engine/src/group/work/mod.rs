@@ -43,8 +43,7 @@ impl Work {
 
 impl Done {
     /// The group that wanted it.
-    #[must_use]
-    pub fn group(&self) -> &str {
+    pub(crate) fn group(&self) -> &str {
         match self {
             Self::Assigned(assigned) => &assigned.group,
             Self::Found(found) => &found.group,

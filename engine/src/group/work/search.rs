@@ -83,7 +83,7 @@ impl Search {
 ///
 /// # Errors
 /// `InvalidExpression`, with the reason.
-pub fn check_expression(text: &str) -> Result<(), Refusal> {
+pub(crate) fn check_expression(text: &str) -> Result<(), Refusal> {
     compile(text).map(drop)
 }
 

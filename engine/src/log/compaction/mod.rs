@@ -45,11 +45,11 @@ pub struct CleanerLimits {
 
 /// A log that is due to be cleaned.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub struct DirtyRatio {
+pub(crate) struct DirtyRatio {
     /// Share of the bytes that may be cleaned that have not been, 0 to 1.
-    pub ratio: f64,
+    pub(crate) ratio: f64,
     /// `max.compaction.lag.ms` has passed.
-    pub overdue: bool,
+    pub(crate) overdue: bool,
 }
 
 /// Why a pass ended early. Whole groups are done, the rest is as it was.

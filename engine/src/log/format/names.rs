@@ -73,8 +73,7 @@ pub(crate) fn is_unfinished(name: &str) -> bool {
 
 /// The name of a partition's directory with `suffix` (ASCII), and of its topic as much as fits into
 /// a name, as Kafka's `LocalLog.logDirNameWithSuffixCappedLength` has it.
-#[must_use]
-pub fn name_aside(name: &str, suffix: &str) -> String {
+pub(crate) fn name_aside(name: &str, suffix: &str) -> String {
     let (topic, partition) = name.split_at(name.rfind('-').unwrap_or(name.len()));
     let available = FILE_NAME_BYTES_MAX.saturating_sub(partition.len() + suffix.len());
     format!("{}{partition}{suffix}", &topic[..topic.floor_char_boundary(available)])

@@ -27,8 +27,8 @@ use crate::{
 pub(crate) const CHECKED_FROM: usize = 21;
 
 /// What an operator can do about batches that are corrupt.
-pub const REMEDY: &str = "stop the broker and restore the file from a backup, or have consumers \
-                          seek past the corrupt records, which loses them";
+pub(crate) const REMEDY: &str = "stop the broker and restore the file from a backup, or have \
+    consumers seek past the corrupt records, which loses them";
 
 /// The batch with this header, at a file position, is not what was written.
 pub(crate) fn wrong_checksum(header: &Header, position: u64) -> io::Error {

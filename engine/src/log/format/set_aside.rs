@@ -4,7 +4,6 @@ use super::{journal::is_journal_name, names::name_aside};
 
 /// Why records were set aside.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Reason {
     /// The metadata has no such partition on this broker.
     Stray,

@@ -24,7 +24,7 @@ use crate::{
 };
 
 pub use dump::dump;
-pub use journals::{Journals, Replayed, ReplayedFile};
+pub use journals::{Journals, Replayed};
 pub use verify::{Verified, verify};
 
 /// How often a directory is looked at whose files go meanwhile.

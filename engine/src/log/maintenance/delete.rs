@@ -127,8 +127,7 @@ pub(crate) fn deleted_name(name: &str, id: u64) -> String {
 }
 
 /// Whether a directory of this name is a partition's that [`crate::log::Log::delete`] has renamed.
-#[must_use]
-pub fn is_deleted_name(name: &str) -> bool {
+pub(crate) fn is_deleted_name(name: &str) -> bool {
     let id = name.strip_suffix(DELETED_DIRECTORY_SUFFIX).and_then(|rest| rest.rsplit_once('.'));
     id.is_some_and(|(_, id)| id.len() == 16 && id.bytes().all(|byte| byte.is_ascii_hexdigit()))
 }
@@ -171,7 +170,7 @@ pub(crate) fn stray_name(name: &str, topic: TopicId) -> String {
 /// # Errors
 /// The disk's: the directory has its name still, or may have it again after a power cut; but for
 /// that, it is removed.
-pub async fn delete_directory<E: Env>(volume: &Volume<E>, dir: &Path) -> io::Result<()> {
+pub(crate) async fn delete_directory<E: Env>(volume: &Volume<E>, dir: &Path) -> io::Result<()> {
     let (env, disk) = (volume.env(), volume.disk());
     let name = dir.file_name().unwrap_or_default().to_string_lossy().into_owned();
     let target = dir.with_file_name(deleted_name(&name, env.next_u64()));
@@ -204,7 +203,7 @@ async fn empty_segments<D: Disk>(disk: &D, dir: &Path) -> io::Result<()> {
 
 /// Removes a directory that was renamed for deletion, in the background; again and again where
 /// descriptors are short.
-pub fn remove_later<E: Env>(volume: &Volume<E>, target: PathBuf) {
+pub(crate) fn remove_later<E: Env>(volume: &Volume<E>, target: PathBuf) {
     let (env, volume) = (volume.env(), volume.clone());
     env.spawn_background(async move {
         loop {

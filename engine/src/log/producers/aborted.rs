@@ -39,7 +39,7 @@ impl Chunk {
 
 /// The aborted transactions of a log at one moment, ordered by their markers. A clone is cheap.
 #[derive(Clone, Debug, Default)]
-pub struct AbortedIndex(Option<Arc<Vec<Chunk>>>);
+pub(crate) struct AbortedIndex(Option<Arc<Vec<Chunk>>>);
 
 impl AbortedIndex {
     pub(crate) fn of(entries: Vec<Aborted>) -> Self {
@@ -124,8 +124,7 @@ impl AbortedIndex {
     ///
     /// A consumer skips a producer's records until it reads the abort marker. So a transaction
     /// whose batches and marker compaction has removed must not be listed.
-    #[must_use]
-    pub fn within(&self, batches: &Chain) -> Vec<(ProducerId, Offset)> {
+    pub(crate) fn within(&self, batches: &Chain) -> Vec<(ProducerId, Offset)> {
         let start = Header::from_chain(batches, 0).map(|first| first.base_offset);
         let Some(start) = start.filter(|it| !self.chunks_from(*it).is_empty()) else {
             return Vec::new();

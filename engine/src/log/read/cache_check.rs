@@ -10,7 +10,6 @@ use crate::{
 
 /// What the record caches of a shard hold, and where its reads were served from.
 #[derive(Clone, Copy, Debug, Default)]
-#[non_exhaustive]
 pub struct CacheStatistics {
     /// The memory in use, in bytes.
     pub used_bytes: u64,

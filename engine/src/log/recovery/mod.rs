@@ -69,13 +69,13 @@ use torn_tail::TornTail;
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct RecoveryReport {
     /// Bytes of batches read and checked.
-    pub scanned_bytes: u64,
+    pub(crate) scanned_bytes: u64,
     /// Bytes truncated from the log's end, from a torn batch on or a corrupt one that looks like
     /// it. Space preallocated for writes and never used is not counted.
-    pub cut_bytes: u64,
+    pub(crate) cut_bytes: u64,
     /// Corruption found before the recorded durable end, one line each; those bytes are kept and
     /// the partition takes no appends.
-    pub damage: Vec<String>,
+    pub(crate) damage: Vec<String>,
 }
 
 /// Recovers the log in `dir`, which exists.

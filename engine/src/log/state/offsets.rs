@@ -28,8 +28,7 @@ impl LogOffsets {
     /// The offsets of a log found on disk: all of it is durable, acknowledged and visible.
     ///
     /// Panics when `log_start` lies behind `log_end`.
-    #[must_use]
-    pub fn recovered(log_start: Offset, log_end: Offset) -> Self {
+    pub(crate) fn recovered(log_start: Offset, log_end: Offset) -> Self {
         let offsets = Self {
             log_start,
             first_open: NO_TRANSACTION,

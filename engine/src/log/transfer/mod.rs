@@ -8,7 +8,7 @@
 //! copied. Compaction, which replaces files, waits; retention takes whole segments, and then the
 //! copy loses them as well. Failure: any error leaves the log as it is; the copy is worth nothing.
 
-pub mod moved;
+pub(crate) mod moved;
 mod piece;
 
 use std::{
@@ -45,7 +45,7 @@ use piece::Priority;
 const BESIDE: [&str; 3] = [INDEX_SUFFIX, TIME_INDEX_SUFFIX, SEAL_SUFFIX];
 
 /// A copy of a log that is being made.
-pub struct Transfer<E: Env> {
+pub(crate) struct Transfer<E: Env> {
     log: Rc<Shared<E>>,
     /// That of the copy, with its disk.
     volume: Volume<E>,
@@ -83,7 +83,7 @@ impl<E: Env> Transfer<E> {
     ///
     /// # Errors
     /// The disk's.
-    pub async fn begin(log: &Log<E>, volume: &Volume<E>, dir: PathBuf) -> Result<Self> {
+    pub(crate) async fn begin(log: &Log<E>, volume: &Volume<E>, dir: PathBuf) -> Result<Self> {
         let log = log.shared.clone();
         log.state.borrow_mut().tasks.cleaner.hold();
         let throttler = Throttler::new(log.volume.rate_limit(Traffic::Moves), f64::MAX);
@@ -109,25 +109,22 @@ impl<E: Env> Transfer<E> {
     }
 
     /// The directory of the copy.
-    #[must_use]
-    pub fn dir(&self) -> &Path {
+    pub(crate) fn dir(&self) -> &Path {
         &self.dir
     }
 
     /// Ends the work on the copy as soon as may be, with an error.
-    pub fn cancel(&self) {
+    pub(crate) fn cancel(&self) {
         self.cancelled.set(true);
     }
 
     /// Bytes of batches in the copy.
-    #[must_use]
-    pub fn size_bytes(&self) -> u64 {
+    pub(crate) fn size_bytes(&self) -> u64 {
         self.segments.borrow().values().map(|copied| copied.bytes).sum()
     }
 
     /// Offsets that the log has and the copy has not, at most.
-    #[must_use]
-    pub fn offset_lag(&self) -> i64 {
+    pub(crate) fn offset_lag(&self) -> i64 {
         let offsets = self.log.state.borrow().offsets;
         let ends = self.segments.borrow();
         let reached = ends.values().filter_map(|copied| copied.end).max();
@@ -139,8 +136,7 @@ impl<E: Env> Transfer<E> {
     }
 
     /// Bytes of batches that the log has in its files and the copy has not.
-    #[must_use]
-    pub fn left_bytes(&self) -> u64 {
+    pub(crate) fn left_bytes(&self) -> u64 {
         let known = self.segments.borrow();
         let left = |part: &Part| part.bytes - known.get(&part.base).map_or(0, |has| has.bytes);
         self.parts().iter().map(left).sum()
@@ -151,7 +147,7 @@ impl<E: Env> Transfer<E> {
     ///
     /// # Errors
     /// The disks', and `Retry` once the copy is not wanted any more.
-    pub async fn follow(&self, bytes_per_second: &dyn Fn() -> f64) -> Result<()> {
+    pub(crate) async fn follow(&self, bytes_per_second: &dyn Fn() -> f64) -> Result<()> {
         let env = &self.log.env;
         let update =
             || self.throttler.borrow_mut().set_rate(bytes_per_second(), env.monotonic_ns());
@@ -172,7 +168,7 @@ impl<E: Env> Transfer<E> {
     ///
     /// # Errors
     /// As [`Transfer::follow`].
-    pub async fn complete(&self) -> Result<()> {
+    pub(crate) async fn complete(&self) -> Result<()> {
         self.priority.set(Priority::Exclusive);
         self.copy_segments().await?;
         let names = self.log.disk().list(&self.log.dir).await.map_err(failed(&self.log.dir))?;

@@ -21,25 +21,23 @@ use crate::{
 const FORMAT: Format = Format { magic: *b"MRMT", version: 1 };
 
 /// The record's name.
-pub const FILE_NAME: &str = "moved-to";
+pub(crate) const FILE_NAME: &str = "moved-to";
 
 /// Ends the name of a copy's directory, behind a dot and 16 digits.
 const COPY_SUFFIX: &str = "-future";
 
 /// One copy of a partition's directory; no two are ever the same.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct CopyId(pub u64);
+pub(crate) struct CopyId(pub u64);
 
 impl CopyId {
     /// Where this copy of the partition's directory `name` lies.
-    #[must_use]
-    pub fn directory_of(self, name: &str) -> String {
+    pub(crate) fn directory_of(self, name: &str) -> String {
         name_aside(name, &format!(".{:016x}{COPY_SUFFIX}", self.0))
     }
 
     /// The copy that a directory of this name is; `None` for any other.
-    #[must_use]
-    pub fn of_directory(name: &str) -> Option<Self> {
+    pub(crate) fn of_directory(name: &str) -> Option<Self> {
         let (_, id) = name.strip_suffix(COPY_SUFFIX)?.rsplit_once('.')?;
         let plain = id.len() == 16 && id.bytes().all(|byte| byte.is_ascii_hexdigit());
         u64::from_str_radix(id, 16).ok().filter(|_| plain).map(Self)

@@ -150,8 +150,7 @@ impl Image {
     }
 
     /// What the records may contain; a newer level is refused by an older program.
-    #[must_use]
-    pub fn format_level(&self) -> u16 {
+    pub(crate) fn format_level(&self) -> u16 {
         self.format_level
     }
 
@@ -229,8 +228,7 @@ impl Image {
     }
 
     /// The mirror of a topic. `None` if the topic was never mirrored and is not fenced.
-    #[must_use]
-    pub fn mirror(&self, topic: TopicId) -> Option<&Mirror> {
+    pub(crate) fn mirror(&self, topic: TopicId) -> Option<&Mirror> {
         self.mirrors.get(&topic).map(|mirror| &**mirror).filter(|it| **it != Mirror::ORDINARY)
     }
 
@@ -261,8 +259,7 @@ impl Image {
     }
 
     /// The data directories that the node has had and has not given up.
-    #[must_use]
-    pub fn directories(&self) -> &[Directory] {
+    pub(crate) fn directories(&self) -> &[Directory] {
         &self.directories
     }
 
@@ -280,8 +277,7 @@ impl Image {
     }
 
     /// What holds for a consumer group: its own settings, else the broker's for all groups.
-    #[must_use]
-    pub fn group_settings(&self, group: &str) -> GroupSettings {
+    pub(crate) fn group_settings(&self, group: &str) -> GroupSettings {
         let none = Overrides::new();
         let overrides = self.group_overrides(group).map_or(&none, |overrides| overrides);
         GroupSettings::resolve(&self.config, overrides)

@@ -22,6 +22,7 @@ use crate::{
         record::Record,
         registration::{ControllerRun, Registration},
         scram::CredentialChange,
+        tier,
     },
     quota::{Entity, Values},
     types::{Mirror, NodeId, Tier, TierState, TopicId},
@@ -29,7 +30,7 @@ use crate::{
 
 /// The metadata at one point, and the settings that this broker was started with. A clone is cheap.
 #[derive(Clone, Debug)]
-pub struct State {
+pub(crate) struct State {
     image: Image,
     started_with: Arc<BrokerConfig>,
     /// Whether settings are only taken down: a log is being read.
@@ -46,8 +47,7 @@ pub struct State {
 
 impl State {
     /// The state before the first record.
-    #[must_use]
-    pub fn new(broker: Arc<BrokerConfig>) -> Self {
+    pub(crate) fn new(broker: Arc<BrokerConfig>) -> Self {
         let mut image = Image::empty();
         image.set_config(broker.clone(), Arc::default());
         Self {
@@ -108,14 +108,12 @@ impl State {
     }
 
     /// The image as it is now.
-    #[must_use]
-    pub fn image(&self) -> &Image {
+    pub(crate) fn image(&self) -> &Image {
         &self.image
     }
 
     /// The broker's settings that hold, and that topics fall back to.
-    #[must_use]
-    pub fn broker(&self) -> &BrokerConfig {
+    pub(crate) fn broker(&self) -> &BrokerConfig {
         self.image.config()
     }
 
@@ -243,7 +241,7 @@ impl State {
         let has_topic = tier.is_root() || self.image.topic_by_id(tier.topic_id).is_some();
         let is_only = self.image.tier_of(tier.topic_id).is_none_or(|it| it.id == tier.id);
         let has_place = tier.state != TierState::Live || (has_topic && is_only);
-        if !(has_place && tier.is_valid()) {
+        if !(has_place && tier::is_valid(tier)) {
             return Err(corrupt(format!("the record of tier {} is malformed", tier.id)));
         }
         self.image.tiers.put(tier.clone());

@@ -154,8 +154,7 @@ const ALLOCATED_BYTES: usize = 32;
 
 impl Command {
     /// Memory that it takes until it is carried out, in bytes, about.
-    #[must_use]
-    pub fn held_bytes(&self) -> usize {
+    pub(crate) fn held_bytes(&self) -> usize {
         let parts = match self {
             Self::CreateTopic(topic) => topic.held_bytes(),
             Self::DeleteTopic(TopicRef::Name(name)) => name.len(),

@@ -23,22 +23,6 @@ use crate::{
     },
 };
 
-impl MirrorChange {
-    /// The approximate memory that it takes, in bytes.
-    pub(in crate::meta) fn held_bytes(&self) -> usize {
-        let parts = match self {
-            Self::Create { source, configs, .. } => {
-                let texts = configs.iter().map(|(name, value)| name.len() + value.len());
-                source.cluster_id.len() + size_of_val(&configs[..]) + texts.sum::<usize>()
-            }
-            Self::Attach { source, .. } => source.cluster_id.len(),
-            Self::Open { ends } => size_of_val(&ends[..]),
-            Self::Seal | Self::Resume | Self::Fence | Self::Unfence => 0,
-        };
-        size_of::<(String, Self)>() + parts
-    }
-}
-
 impl State {
     /// The records of `changes`, each planned on the result of the earlier ones.
     pub(super) fn plan_mirrors(

@@ -13,4 +13,4 @@ pub(super) mod record;
 pub(super) mod registration;
 pub(crate) mod replicated;
 pub(super) mod scram;
-mod tier;
+pub(super) mod tier;

@@ -103,8 +103,7 @@ impl PartitionState {
     }
 
     /// Whether a clean election may choose `node` and nobody else.
-    #[must_use]
-    pub fn depends_on(&self, node: NodeId) -> bool {
+    pub(crate) fn depends_on(&self, node: NodeId) -> bool {
         self.is_electable(node) && self.isr.len() + self.eligible.len() == 1
     }
 

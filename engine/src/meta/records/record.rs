@@ -11,11 +11,12 @@ use super::{
     acls,
     decoder::{Decoder, put_count, put_text},
     features::{self, Feature},
-    name,
+    mirror, name,
     partition::PartitionState,
     quotas,
     registration::{ControllerRun, Registration},
     scram::CredentialChange,
+    tier,
 };
 use crate::{
     acl::Acl,
@@ -29,9 +30,9 @@ use crate::{
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Directory {
     /// Its current or last known path.
-    pub path: PathBuf,
+    pub(crate) path: PathBuf,
     /// Kafka's `directory.id`: 22 characters of base64url.
-    pub id: String,
+    pub(crate) id: String,
 }
 
 /// One change of the metadata.
@@ -192,10 +193,10 @@ impl Record {
     /// The record that is stored as an ID and named fields: a topic's settings, a mirror or a tier.
     fn of_id_and_fields(id: TopicId, fields: Overrides) -> Result<Self, String> {
         match kind_of(&fields) {
-            MIRROR_CHANGED => Mirror::of_fields(&fields)
+            MIRROR_CHANGED => mirror::of_fields(&fields)
                 .map(|mirror| Self::MirrorChanged { id, mirror })
                 .ok_or_else(|| format!("the mirror record of topic {id} is malformed")),
-            TIER_CHANGED => Tier::of_fields(id, &fields)
+            TIER_CHANGED => tier::of_fields(id, &fields)
                 .map(Self::TierChanged)
                 .ok_or_else(|| format!("the record of tier {id} is malformed")),
             _ => Ok(Self::ConfigChanged { id, overrides: fields }),
@@ -233,8 +234,8 @@ impl Record {
                 put_partitions(out, partitions);
             }
             Self::ConfigChanged { id, overrides } => put_by_id(out, *id, overrides),
-            Self::MirrorChanged { id, mirror } => put_by_id(out, *id, &mirror.fields()),
-            Self::TierChanged(tier) => put_by_id(out, TopicId(tier.id.0), &tier.fields()),
+            Self::MirrorChanged { id, mirror } => put_by_id(out, *id, &mirror::to_fields(mirror)),
+            Self::TierChanged(tier) => put_by_id(out, TopicId(tier.id.0), &tier::to_fields(tier)),
             Self::ProducerIdsReserved(next) => out.extend(next.to_le_bytes()),
             Self::PartitionChanged { id, partition, state } => {
                 out.extend(id.0);
@@ -390,7 +391,7 @@ fn subscription_fields(settings: &Overrides) -> Overrides {
 
 /// The type of a record that is stored as an ID and `fields`.
 fn kind_of(fields: &Overrides) -> u16 {
-    match (Mirror::is_in(fields), Tier::is_in(fields)) {
+    match (mirror::is_in(fields), tier::is_in(fields)) {
         (true, _) => MIRROR_CHANGED,
         (false, true) => TIER_CHANGED,
         (false, false) => CONFIG_CHANGED,

@@ -1,6 +1,6 @@
-//! SCRAM credentials (RFC 5802) and their encoding.
+//! Changes of SCRAM credentials, and their encoding.
 
-use std::{fmt, ops::RangeInclusive};
+pub use millrace_base::scram::{ScramCredential, ScramMechanism};
 
 use super::decoder::{Decoder, put_bytes, put_text};
 use crate::limits::{SCRAM_FIELD_BYTES_MAX, SCRAM_USER_BYTES_MAX};
@@ -8,69 +8,6 @@ use crate::limits::{SCRAM_FIELD_BYTES_MAX, SCRAM_USER_BYTES_MAX};
 /// The name under which the metadata keeps the secret for the salts of unknown users. It is stored
 /// as a credential, which every release reads, but no password matches its empty stored key.
 pub const DECOY_USER: &str = "<millrace-decoy>";
-
-/// The hash function of a SCRAM credential.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum ScramMechanism {
-    /// SCRAM-SHA-256.
-    Sha256 = 1,
-    /// SCRAM-SHA-512.
-    Sha512 = 2,
-}
-
-impl ScramMechanism {
-    /// Both mechanisms.
-    pub const ALL: [Self; 2] = [Self::Sha256, Self::Sha512];
-
-    /// Its number in the protocol and in the metadata log.
-    #[must_use]
-    pub const fn code(self) -> i8 {
-        self as i8
-    }
-
-    /// The mechanism with this number.
-    #[must_use]
-    pub fn from_code(code: i8) -> Option<Self> {
-        Self::ALL.into_iter().find(|mechanism| mechanism.code() == code)
-    }
-
-    /// Its SASL name.
-    #[must_use]
-    pub const fn name(self) -> &'static str {
-        match self {
-            Self::Sha256 => "SCRAM-SHA-256",
-            Self::Sha512 => "SCRAM-SHA-512",
-        }
-    }
-}
-
-/// What a broker needs to verify a password. `Debug` shows only the iterations.
-#[derive(Clone, PartialEq, Eq)]
-pub struct ScramCredential {
-    /// The salt of the password.
-    pub salt: Vec<u8>,
-    /// Verifies the client's proof.
-    pub stored_key: Vec<u8>,
-    /// Signs the broker's response.
-    pub server_key: Vec<u8>,
-    /// The iterations of PBKDF2.
-    pub iterations: u32,
-}
-
-impl ScramCredential {
-    /// The iterations that Kafka accepts.
-    pub const ITERATIONS: RangeInclusive<u32> = 4096..=16384;
-
-    fn fields(&self) -> [&[u8]; 3] {
-        [&self.salt, &self.stored_key, &self.server_key]
-    }
-}
-
-impl fmt::Debug for ScramCredential {
-    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(out, "ScramCredential({} iterations)", self.iterations)
-    }
-}
 
 /// Sets or deletes a user's credential for one mechanism.
 #[derive(Clone, Debug, PartialEq, Eq)]

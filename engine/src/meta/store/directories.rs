@@ -28,9 +28,9 @@ use crate::{
 #[derive(Clone, Debug, Default)]
 pub(in crate::meta) struct Directories {
     /// Those of `log.dirs`, in its order.
-    pub present: Vec<Directory>,
+    pub(crate) present: Vec<Directory>,
     /// Those that the node had and that are gone, and not for good.
-    pub absent: Vec<Directory>,
+    pub(crate) absent: Vec<Directory>,
 }
 
 /// The identity file is written after the metadata log holds the node's identity. An identity file

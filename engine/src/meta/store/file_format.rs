@@ -37,26 +37,26 @@ pub(super) enum FileKind {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Header {
     /// What the file is.
-    pub kind: FileKind,
+    pub(crate) kind: FileKind,
     /// Index of a log's first record; records that a snapshot stands for.
-    pub index: u64,
+    pub(crate) index: u64,
     /// Random, so that no bytes that a client chose can pass for a seal.
-    pub salt: u64,
+    pub(crate) salt: u64,
 }
 
 /// What a file holds.
 #[derive(Debug)]
 pub(super) struct Recovered {
-    pub header: Header,
-    pub records: Vec<Record>,
+    pub(crate) header: Header,
+    pub(crate) records: Vec<Record>,
     /// Index of the next record to be written.
-    pub next_index: u64,
+    pub(crate) next_index: u64,
     /// Bytes to keep.
-    pub kept_bytes: usize,
+    pub(crate) kept_bytes: usize,
     /// Whether the kept bytes end in a seal.
-    pub sealed: bool,
+    pub(crate) sealed: bool,
     /// Whether nothing but zeros follows them.
-    pub is_clear_behind: bool,
+    pub(crate) is_clear_behind: bool,
 }
 
 impl Header {
@@ -69,7 +69,7 @@ impl Header {
     }
 
     /// The bytes that a new file starts with: header and first seal.
-    pub fn start(&self) -> Vec<u8> {
+    pub(crate) fn start(&self) -> Vec<u8> {
         let mut out = Vec::with_capacity(HEADER_BYTES + SEAL_BYTES);
         out.extend(MAGIC);
         out.extend(VERSION.to_le_bytes());

@@ -21,15 +21,15 @@ const VERSION: &str = "1";
 /// What the file says.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(in crate::meta) struct Identity {
-    pub cluster_id: String,
-    pub node_id: NodeId,
+    pub(crate) cluster_id: String,
+    pub(crate) node_id: NodeId,
     /// Of this directory alone; a copied directory is found out by it.
-    pub directory_id: String,
+    pub(crate) directory_id: String,
 }
 
 impl Identity {
     /// The file's text.
-    pub fn encode(&self) -> String {
+    pub(crate) fn encode(&self) -> String {
         let Self { cluster_id, node_id, directory_id } = self;
         let node = node_id.0;
         let body =
@@ -38,7 +38,7 @@ impl Identity {
     }
 
     /// The same as Kafka's `meta.properties`.
-    pub fn encode_as_kafka(&self) -> String {
+    pub(crate) fn encode_as_kafka(&self) -> String {
         let escape = |(at, unit): (usize, u16)| match u8::try_from(unit) {
             Ok(b' ') if at > 0 => " ".to_owned(),
             Ok(byte) if byte.is_ascii_graphic() && byte != b'\\' => char::from(byte).to_string(),
@@ -53,7 +53,7 @@ impl Identity {
     }
 
     /// What `bytes` say; the error is what is wrong with them.
-    pub fn decode(bytes: &[u8]) -> Result<Self, String> {
+    pub(crate) fn decode(bytes: &[u8]) -> Result<Self, String> {
         let mut lines = checked_body(MAGIC, bytes)?.lines();
         let mut field = |name: &str| {
             let value = lines.next().and_then(|line| line.strip_prefix(name));

@@ -87,18 +87,18 @@ struct Replacement {
 
 impl Store {
     /// Whether `data_dir` has a metadata log.
-    pub fn exists(data_dir: &Path) -> Result<bool> {
+    pub(crate) fn exists(data_dir: &Path) -> Result<bool> {
         let (logs, snapshots) = list(&data_dir.join(DIRECTORY))?;
         Ok(!logs.is_empty() || !snapshots.is_empty())
     }
 
     /// The directory of the log.
-    pub fn directory(&self) -> &Path {
+    pub(crate) fn directory(&self) -> &Path {
         &self.dir
     }
 
     /// Makes an empty log in `data_dir`, on the file system of this health.
-    pub fn create(data_dir: &Path, health: &DiskHealth) -> Result<Self> {
+    pub(crate) fn create(data_dir: &Path, health: &DiskHealth) -> Result<Self> {
         let dir = data_dir.join(DIRECTORY);
         create_dir(&dir, health)?;
         let header = Header { kind: FileKind::Log, index: 0, salt: random_u64()? };
@@ -111,7 +111,7 @@ impl Store {
 
     /// Opens the log in `data_dir` and brings `state`, a new one, up to its end. A torn last write
     /// is cut; anything else that does not check out is `Corrupt`, and the files are left alone.
-    pub fn open(data_dir: &Path, health: &DiskHealth, state: &mut State) -> Result<Self> {
+    pub(crate) fn open(data_dir: &Path, health: &DiskHealth, state: &mut State) -> Result<Self> {
         let dir = data_dir.join(DIRECTORY);
         let (logs, snapshots) = list(&dir)?;
         make_private(&dir);
@@ -161,7 +161,7 @@ impl Store {
 
     /// Has the next checkpoint make a snapshot, however short the log is.
     #[cfg(test)]
-    pub fn make_snapshot_due(&mut self) {
+    pub(crate) fn make_snapshot_due(&mut self) {
         self.compact_at = 0;
     }
 

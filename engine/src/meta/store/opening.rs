@@ -28,10 +28,10 @@ const FIRST_NODE_ID: NodeId = NodeId(1);
 
 /// What a start finds, and holds from then on.
 pub(in crate::meta) struct Opened {
-    pub state: State,
-    pub store: Store,
-    pub directories: Directories,
-    pub locks: Vec<Lock>,
+    pub(crate) state: State,
+    pub(crate) store: Store,
+    pub(crate) directories: Directories,
+    pub(crate) locks: Vec<Lock>,
 }
 
 /// A cluster id that nobody has: the text of a random UUID, as Kafka's are.

@@ -66,20 +66,10 @@ impl<E: Env> Shard<E> {
     ) -> Result<CallResponse, Failure> {
         Replica::Leader.call(self, partition, call, argument).await
     }
-
-    /// Asks the owner of `partition` for an offset of tiered storage.
-    pub async fn tier_offset(
-        &self,
-        partition: TopicPartition,
-        wanted: TierOffset,
-    ) -> Result<CallResponse, Failure> {
-        Replica::Leader.tier_offset(self, partition, wanted).await
-    }
 }
 
 /// The replicas that may answer an offset lookup.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Replica {
     /// Only the leader, which counts the committed records.
     Leader,

@@ -8,7 +8,6 @@ use crate::{
 
 /// One open replica.
 #[derive(Clone, Copy, Debug)]
-#[non_exhaustive]
 pub struct PartitionLoad {
     /// The partition.
     pub partition: TopicPartition,

@@ -32,7 +32,6 @@ struct Held {
 
 /// The batches of a request that are still to be sent to other shards. Dropping it drops their
 /// slots.
-#[non_exhaustive]
 pub struct ProduceGroup<'a, E: Env> {
     shard: &'a Shard<E>,
     acks: i8,

@@ -10,7 +10,6 @@ use crate::types::{IdMap, TopicId, TopicPartition};
 
 /// The log directories of a node's partitions. Clones share them.
 #[derive(Clone, Debug, Default)]
-#[non_exhaustive]
 pub struct DiskUse(Arc<Mutex<Counts>>);
 
 #[derive(Debug, Default)]

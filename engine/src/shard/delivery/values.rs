@@ -14,7 +14,6 @@ use crate::{
 
 /// What a share fetch has locked in one partition.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct Delivered {
     /// The whole batches that have a locked record. They share the log's buffers.
     pub records: Chain,
@@ -33,7 +32,6 @@ pub(super) struct Visited {
 
 /// Why a share fetch or an acknowledgement has failed for one partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum DeliveryError {
     /// This node does not lead the partition, or cannot read it.
     Partition(Failure),

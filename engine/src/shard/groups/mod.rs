@@ -260,7 +260,7 @@ impl<E: Env> Shard<E> {
     ///
     /// # Errors
     /// As [`Shard::call_group`].
-    pub async fn ask_groups_of<R: GroupRequest>(
+    pub(crate) async fn ask_groups_of<R: GroupRequest>(
         &self,
         coordinator: TopicPartition,
         request: R,

@@ -95,7 +95,7 @@ impl<E: Env> Shard<E> {
     }
 
     /// Takes a new image. The roles of the open replicas follow it at once.
-    pub fn receive_image(&self, image: Arc<Image>) {
+    pub(crate) fn receive_image(&self, image: Arc<Image>) {
         let image = crate::shard::context::own_copy(&image);
         self.follow_image(&image);
         self.queue_image(image);

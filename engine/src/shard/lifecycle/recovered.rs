@@ -9,11 +9,11 @@ use crate::{log::RecoveryReport, types::Offset};
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Recovered {
     /// Partitions whose log was cut at a torn batch, or at a damaged one that looks like it.
-    pub cut_partitions: usize,
+    pub(crate) cut_partitions: usize,
     /// Bytes that were cut, from those batches on.
-    pub cut_bytes: u64,
+    pub(crate) cut_bytes: u64,
     /// Partitions with damage; each was reported by a line of its own and takes no appends.
-    pub damaged_partitions: usize,
+    pub(crate) damaged_partitions: usize,
 }
 
 impl Recovered {

@@ -19,7 +19,7 @@ use crate::{
 };
 
 /// Names the layout of [`Header`]; grows with every change to it.
-pub const SCHEMA: u32 = 7;
+pub(crate) const SCHEMA: u32 = 7;
 
 /// A request or response between shards. It holds only integers, which the caller interprets.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
@@ -160,21 +160,21 @@ pub enum ReadMode {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Archive, Serialize, Deserialize)]
 pub struct ReadCode {
     /// 0, or the position of the failure in its enumeration.
-    pub failure: u8,
+    pub(crate) failure: u8,
     /// High watermark.
-    pub high_watermark: i64,
+    pub(crate) high_watermark: i64,
     /// Last stable offset.
-    pub last_stable_offset: i64,
+    pub(crate) last_stable_offset: i64,
     /// Log start offset.
-    pub log_start: i64,
+    pub(crate) log_start: i64,
     /// Bytes that could be read, where that was all that was asked.
-    pub readable_bytes: u64,
+    pub(crate) readable_bytes: u64,
     /// Where the requester's log parts from this one: epoch and end offset.
-    pub diverging: Option<(i32, i64)>,
+    pub(crate) diverging: Option<(i32, i64)>,
     /// Whether the requester is to read from its preferred replica.
-    pub is_redirected: bool,
+    pub(crate) is_redirected: bool,
     /// The length of the records in the payload. Aborted transactions follow them.
-    pub record_bytes: u64,
+    pub(crate) record_bytes: u64,
 }
 
 /// An encoded [`Header`].

@@ -3,7 +3,7 @@
 //! A token includes a generation, so a late response to an abandoned request matches nothing.
 
 /// A table of outstanding requests; slots are reused, tokens are not.
-pub struct Pending<T> {
+pub(crate) struct Pending<T> {
     entries: Vec<Entry<T>>,
     free: Vec<u32>,
 }
@@ -21,7 +21,7 @@ impl<T> Default for Pending<T> {
 
 impl<T> Pending<T> {
     /// Keeps `value` until its answer comes; the token goes with the request.
-    pub fn insert(&mut self, value: T) -> u64 {
+    pub(crate) fn insert(&mut self, value: T) -> u64 {
         let index = self.free.pop().unwrap_or_else(|| {
             self.entries.push(Entry { generation: 0, value: None });
             u32::try_from(self.entries.len() - 1).expect("outstanding requests are bounded")
@@ -34,12 +34,12 @@ impl<T> Pending<T> {
 
     /// How many requests are outstanding.
     #[cfg(test)]
-    pub fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         self.entries.len() - self.free.len()
     }
 
     /// The value behind `token` once; `None` when it was taken before.
-    pub fn take(&mut self, token: u64) -> Option<T> {
+    pub(crate) fn take(&mut self, token: u64) -> Option<T> {
         let index = u32::try_from(token & u64::from(u32::MAX)).ok()?;
         let entry = self.entries.get_mut(index as usize)?;
         if u64::from(entry.generation) != token >> 32 {

@@ -29,8 +29,7 @@ struct Shared {
 
 impl OfflinePartitions {
     /// Whether `partition` exists but no shard has it open.
-    #[must_use]
-    pub fn contains(&self, partition: TopicPartition) -> bool {
+    pub(crate) fn contains(&self, partition: TopicPartition) -> bool {
         self.shared.count.load(Ordering::Acquire) > 0 && self.lock().contains(&partition)
     }
 

@@ -105,7 +105,6 @@ impl Default for Chunk {
 
 /// One committed record.
 #[derive(Clone, Copy, Debug)]
-#[non_exhaustive]
 pub struct Entry<'a> {
     /// Its offset.
     pub offset: Offset,
@@ -117,7 +116,6 @@ pub struct Entry<'a> {
 
 /// What a chunk has done for its reader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Progress {
     /// The reader has every record that was committed when the leader served the read.
     CaughtUp,

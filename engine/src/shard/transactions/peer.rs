@@ -13,7 +13,7 @@ const MARKER: i16 = 1;
 
 /// A request to the leader of a partition.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum PeerRequest {
+pub(crate) enum PeerRequest {
     /// To a coordinator: may `producer` write to `partition`?
     Verify { partition: TopicPartition, producer: ProducerIdAndEpoch, claim: Claim },
     /// From a coordinator: end the transaction with this number. Only the leader of this epoch may

@@ -8,7 +8,6 @@ use crate::{
 
 /// Batches of another cluster for one partition.
 #[derive(Clone, Debug, Default)]
-#[non_exhaustive]
 pub struct MirrorAppend {
     /// Where they are appended.
     pub partition: TopicPartition,
@@ -26,7 +25,6 @@ pub struct MirrorAppend {
 
 /// Why a [`MirrorAppend`] failed. Some of its batches may have been appended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct MirrorRefusal {
     /// `OffsetOutOfRange` if a batch did not start at the log end, `FencedLeaderEpoch` if the topic
     /// is not being copied by this mirror, and otherwise as for a producer.
@@ -43,7 +41,6 @@ impl From<Failure> for MirrorRefusal {
 
 /// The metrics of a led partition that has a mirror. The numbers are 0 unless it is being copied.
 #[derive(Clone, Copy, Debug)]
-#[non_exhaustive]
 pub struct MirrorSample {
     /// Who may write.
     pub state: MirrorState,

@@ -20,7 +20,7 @@ pub struct Claim {
 
 /// A coordinator's confirmation that a partition is in an open transaction.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Permit {
+pub(crate) struct Permit {
     /// The number of the transaction.
     pub(in crate::shard) number: i64,
     pub(in crate::shard) coordinator_epoch: i32,

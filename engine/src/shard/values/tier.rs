@@ -4,7 +4,6 @@ use crate::types::TopicPartition;
 
 /// An offset that only a tiered partition can have.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum TierOffset {
     /// The first offset on the leader's disk (KIP-405).
     EarliestLocal,
@@ -16,7 +15,6 @@ pub enum TierOffset {
 
 /// What one shard has done with the bucket since its start.
 #[derive(Clone, Copy, Debug, Default)]
-#[non_exhaustive]
 pub struct TierActivity {
     /// The bytes of batches that it has uploaded.
     pub uploaded_bytes: u64,
@@ -39,7 +37,6 @@ pub struct TierActivity {
 
 /// One tiered partition on its leader.
 #[derive(Clone, Copy, Debug)]
-#[non_exhaustive]
 pub struct TierSample {
     /// The partition.
     pub partition: TopicPartition,

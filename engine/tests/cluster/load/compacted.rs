@@ -19,7 +19,7 @@ use crate::checker::{BatchName, History, batches_of, headers_of};
 const REPLICA: &str = "a replica";
 
 /// Begins the text of a violation in the bucket's copy.
-pub const COPY: &str = "the bucket's copy";
+pub(crate) const COPY: &str = "the bucket's copy";
 
 /// The last value of each key that is not deleted.
 type Table = BTreeMap<Vec<u8>, Vec<u8>>;
@@ -33,18 +33,18 @@ fn record(sequence: i64) -> (Vec<u8>, Option<Vec<u8>>) {
 }
 
 /// Whether the record at this offset has a value, and no later one has its key.
-pub fn is_last_value(Offset(offset): Offset) -> bool {
+pub(crate) fn is_last_value(Offset(offset): Offset) -> bool {
     let (key, value) = record(offset);
     value.is_some() && (1..=4 * 12).all(|later| record(offset + later).0 != key)
 }
 
-pub fn keyed_batch(name: BatchName, timestamp_ms: i64) -> Accepted {
+pub(crate) fn keyed_batch(name: BatchName, timestamp_ms: i64) -> Accepted {
     batch_of(record(name.1.into()), name, timestamp_ms)
 }
 
 /// As [`keyed_batch`], but the key of a last value ends in a slash and its producer. A leader that
 /// has lost this record therefore does not replace it when it uses the offset again.
-pub fn lasting_batch(name: BatchName, timestamp_ms: i64) -> Accepted {
+pub(crate) fn lasting_batch(name: BatchName, timestamp_ms: i64) -> Accepted {
     let (mut key, value) = record(name.1.into());
     if is_last_value(Offset(name.1.into())) {
         key.extend(format!("/{}", name.0).bytes());
@@ -105,7 +105,7 @@ fn require_table(history: &mut History, expected: &Table, log: &Chain, place: &s
 }
 
 /// Replicas compact at different times, but a consumer of any of them must get the same table.
-pub fn check_equal_tables(history: &mut History, logs: &[Chain]) {
+pub(crate) fn check_equal_tables(history: &mut History, logs: &[Chain]) {
     let first = table_of(&logs[0]);
     logs[1..].iter().for_each(|log| require_table(history, &first, log, REPLICA));
 }
@@ -117,12 +117,12 @@ fn table_before(end: Offset) -> Table {
 }
 
 /// The bucket's copy gives the table as it was at the copy's `end`, without a deleted key.
-pub fn check_copy(history: &mut History, copy: &Chain, end: Offset) {
+pub(crate) fn check_copy(history: &mut History, copy: &Chain, end: Offset) {
     require_table(history, &table_before(end), copy, COPY);
 }
 
 /// Each replica has the last value of each key, no deleted key, and each record at its offset.
-pub fn check_logs(history: &mut History, logs: &[Chain]) {
+pub(crate) fn check_logs(history: &mut History, logs: &[Chain]) {
     let expected = table_before(history.committed_end());
     for log in logs {
         require_table(history, &expected, log, REPLICA);

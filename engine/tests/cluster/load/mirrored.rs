@@ -18,16 +18,16 @@ use crate::{
     machine::Machine,
 };
 
-pub const TOPIC: &str = "mirrored";
+pub(crate) const TOPIC: &str = "mirrored";
 
 /// The source's only producer. Its transaction never ends.
-pub const SOURCE_PRODUCER: i64 = 1;
+pub(crate) const SOURCE_PRODUCER: i64 = 1;
 
 const SOURCE_EPOCH: LeaderEpoch = LeaderEpoch(7);
 const FIRST_EPOCH: LeaderEpoch = LeaderEpoch(7 + (1 << 20));
 
 /// The retention would delete every closed segment if it were on.
-pub fn creation() -> MirrorChange {
+pub(crate) fn creation() -> MirrorChange {
     let configs = [("segment.ms", "100"), ("retention.ms", "1")];
     MirrorChange::Create {
         source: MirrorSource::new("source", TopicId([9; 16])),
@@ -51,19 +51,19 @@ fn small(offset: Offset) -> i32 {
 }
 
 #[derive(Default)]
-pub struct Mirrors {
+pub(crate) struct Mirrors {
     /// Where each mirror continues. It does not wait for its earlier requests.
     positions: [Rc<Cell<i32>>; 2],
     acknowledged: Rc<Cell<i32>>,
 }
 
 impl Mirrors {
-    pub fn acknowledged(&self) -> i32 {
+    pub(crate) fn acknowledged(&self) -> i32 {
         self.acknowledged.get()
     }
 
     /// Has the mirror whose `turn` it is send up to four batches.
-    pub fn send(
+    pub(crate) fn send(
         &self,
         machine: &Machine,
         partition: TopicPartition,
@@ -97,7 +97,7 @@ impl Mirrors {
 }
 
 /// Each batch must be the source's, with a leader epoch of this cluster.
-pub fn check_batches(history: &mut History, batches: &Chain) {
+pub(crate) fn check_batches(history: &mut History, batches: &Chain) {
     for header in headers_of(batches) {
         let (offset, epoch) = (header.base_offset, header.partition_leader_epoch);
         history.require(header.producer_id.0 == SOURCE_PRODUCER, || {

@@ -1,8 +1,8 @@
 //! The partitions of every run with their clients: two plain ones, a compacted one, and the one
 //! that stores a group's committed offsets. Some runs add a mirrored one.
 
-pub mod compacted;
-pub mod mirrored;
+pub(crate) mod compacted;
+pub(crate) mod mirrored;
 mod offsets;
 
 use std::{cell::RefCell, fmt, rc::Rc};
@@ -21,20 +21,20 @@ use crate::{
     machine::Machine,
 };
 
-pub const PLAIN_TOPIC: &str = "plain";
-pub const COMPACTED_TOPIC: &str = "compacted";
+pub(crate) const PLAIN_TOPIC: &str = "plain";
+pub(crate) const COMPACTED_TOPIC: &str = "compacted";
 
 /// The partitions of the plain topic, which come first in [`Load::all`].
-pub const PARTITIONS: usize = 2;
+pub(crate) const PARTITIONS: usize = 2;
 
 /// The place of the committed offsets in [`Load::all`].
-pub const GROUP: usize = 3;
+pub(crate) const GROUP: usize = 3;
 
 /// The place of [`Load::mirrored`] in a run that has it.
-pub const MIRRORED: usize = 4;
+pub(crate) const MIRRORED: usize = 4;
 
 /// Segments roll by age, because a run writes much less than the smallest `segment.bytes`.
-pub fn topics(random: &mut Random) -> [NewTopic; 3] {
+pub(crate) fn topics(random: &mut Random) -> [NewTopic; 3] {
     let compaction = [("cleanup.policy", "compact"), ("min.cleanable.dirty.ratio", "0.01")];
     let tombstones = [&compaction[..], &[("delete.retention.ms", "500")]].concat();
     let topics = [
@@ -54,7 +54,7 @@ pub fn topics(random: &mut Random) -> [NewTopic; 3] {
 }
 
 #[derive(Clone, Copy)]
-pub enum Request {
+pub(crate) enum Request {
     Write,
     UnreplicatedWrite,
     Read,
@@ -68,7 +68,7 @@ enum Client {
 }
 
 /// One partition with its clients.
-pub struct Load {
+pub(crate) struct Load {
     topic: &'static str,
     partition: PartitionIndex,
     history: Rc<RefCell<History>>,
@@ -78,7 +78,7 @@ pub struct Load {
 }
 
 impl Load {
-    pub fn all() -> Vec<Self> {
+    pub(crate) fn all() -> Vec<Self> {
         let load = |topic, index, client| Self {
             topic,
             partition: PartitionIndex(index),
@@ -95,7 +95,7 @@ impl Load {
     }
 
     /// As [`Load::all`], with records that a look-up by time can find in the plain topic.
-    pub fn tiered(is_lossy: bool) -> Vec<Self> {
+    pub(crate) fn tiered(is_lossy: bool) -> Vec<Self> {
         let mut all = Self::all();
         for load in &mut all[..PARTITIONS] {
             load.client = Client::Plain(Producer::new(compacted::keyed_batch));
@@ -105,14 +105,14 @@ impl Load {
     }
 
     /// The partitions with records, whose clients go on after a loss.
-    pub fn lossy() -> Vec<Self> {
+    pub(crate) fn lossy() -> Vec<Self> {
         let mut all = Self::all();
         all[PARTITIONS].client = Client::Keyed(Producer::new(compacted::lasting_batch));
         all.into_iter().take(GROUP).map(|load| Self { is_lossy: true, ..load }).collect()
     }
 
     /// The acknowledged records of a lossy load that compaction never removes.
-    pub fn lasting_records(&self) -> Vec<(Offset, BatchName)> {
+    pub(crate) fn lasting_records(&self) -> Vec<(Offset, BatchName)> {
         match &self.client {
             Client::Plain(producer) => producer.sent_once(),
             Client::Keyed(producer) => producer
@@ -124,33 +124,36 @@ impl Load {
         }
     }
 
-    pub fn is_lossy(&self) -> bool {
+    pub(crate) fn is_lossy(&self) -> bool {
         self.is_lossy
     }
 
-    pub fn mirrored() -> Self {
+    pub(crate) fn mirrored() -> Self {
         let (partition, client) = (PartitionIndex(0), Client::Mirrored(Default::default()));
         Self { topic: mirrored::TOPIC, partition, history: Rc::default(), client, is_lossy: false }
     }
 
-    pub fn history(&self) -> &Rc<RefCell<History>> {
+    pub(crate) fn history(&self) -> &Rc<RefCell<History>> {
         &self.history
     }
 
-    pub fn state<'a>(&self, image: &'a Image) -> Option<(TopicPartition, &'a PartitionState)> {
+    pub(crate) fn state<'a>(
+        &self,
+        image: &'a Image,
+    ) -> Option<(TopicPartition, &'a PartitionState)> {
         let (topic, partition) = (image.topic(self.topic)?, self.partition);
         Some((TopicPartition { topic: topic.id, partition }, topic.partition(partition)?))
     }
 
     /// The number of in-sync replicas that a write needs.
-    pub fn min_isr(&self, image: &Image) -> usize {
+    pub(crate) fn min_isr(&self, image: &Image) -> usize {
         let topic = image.topic(self.topic).expect("the topic exists");
         let state = topic.partition(self.partition).expect("the partition exists");
         state.min_isr(topic.config.min_insync_replicas)
     }
 
     /// The number of writes that all in-sync replicas have acknowledged.
-    pub fn acknowledged(&self) -> i32 {
+    pub(crate) fn acknowledged(&self) -> i32 {
         match &self.client {
             Client::Plain(producer) | Client::Keyed(producer) => producer.acknowledged(),
             Client::Group(group) => group.commits(),
@@ -159,12 +162,12 @@ impl Load {
     }
 
     /// The number of times that the committed offsets were fetched and checked.
-    pub fn fetches(&self) -> usize {
+    pub(crate) fn fetches(&self) -> usize {
         if let Client::Group(group) = &self.client { group.fetches() } else { 0 }
     }
 
     /// Sends a request to `machine`. `newest` is the partition's state in the newest metadata.
-    pub fn send(
+    pub(crate) fn send(
         &self,
         request: Request,
         machine: &Machine,
@@ -220,7 +223,7 @@ impl Load {
     }
 
     /// Checks the whole log of each replica at the end of a run.
-    pub fn check_logs(&self, logs: &[Chain]) {
+    pub(crate) fn check_logs(&self, logs: &[Chain]) {
         let history = &mut *self.history.borrow_mut();
         match &self.client {
             Client::Plain(_) => {

@@ -29,18 +29,18 @@ struct State {
 }
 
 #[derive(Default)]
-pub struct Group(Rc<RefCell<State>>);
+pub(crate) struct Group(Rc<RefCell<State>>);
 
 impl Group {
-    pub fn commits(&self) -> i32 {
+    pub(crate) fn commits(&self) -> i32 {
         self.0.borrow().commits
     }
 
-    pub fn fetches(&self) -> usize {
+    pub(crate) fn fetches(&self) -> usize {
         self.0.borrow().fetches
     }
 
-    pub fn commit(&self, machine: &Machine, coordinator: TopicPartition, now_ms: usize) {
+    pub(crate) fn commit(&self, machine: &Machine, coordinator: TopicPartition, now_ms: usize) {
         let (shared, mut state) = (self.0.clone(), self.0.borrow_mut());
         let (offset, waiting_since) = (state.sent.0 + 1, state.sent.1);
         let must_wait = waiting_since.is_some_and(|since_ms| now_ms < since_ms + TIMEOUT_MS);
@@ -67,7 +67,7 @@ impl Group {
     }
 
     /// The response must have each commit acknowledged before the request, or a later one.
-    pub fn fetch(
+    pub(crate) fn fetch(
         &self,
         machine: &Machine,
         coordinator: TopicPartition,

@@ -15,7 +15,7 @@ use millrace_engine::io::{
     fake::Random,
 };
 
-pub use self::objects::{Objects, Upload};
+pub(crate) use self::objects::{Objects, Upload};
 use crate::network::Inbox;
 
 /// How long after its error a request can still take effect.
@@ -23,7 +23,7 @@ const LATE_MS: usize = 1_500;
 
 /// What is wrong with the store for a while.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Trouble {
+pub(crate) enum Trouble {
     /// Every request fails.
     Outage,
     /// Some requests fail.
@@ -33,7 +33,7 @@ pub enum Trouble {
 }
 
 impl Trouble {
-    pub const ALL: [Self; 3] = [Self::Outage, Self::Errors, Self::Delays];
+    pub(crate) const ALL: [Self; 3] = [Self::Outage, Self::Errors, Self::Delays];
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -88,13 +88,13 @@ impl Schedule {
     }
 }
 
-pub struct Store {
+pub(crate) struct Store {
     objects: RefCell<Objects>,
     schedule: RefCell<Schedule>,
 }
 
 impl Store {
-    pub fn new(seed: u64) -> Rc<Self> {
+    pub(crate) fn new(seed: u64) -> Rc<Self> {
         let mut random = Random::new(seed);
         let (latency_ms, page_keys) = (random.pick(&[2, 8, 20]), random.pick(&[5, 20, 100]));
         let (troubles, events) = Default::default();
@@ -103,33 +103,33 @@ impl Store {
     }
 
     /// The store as a machine sees it. For `None`, every request succeeds at once.
-    pub fn client(self: &Rc<Self>, machine: Option<usize>) -> Rc<dyn Bucket> {
+    pub(crate) fn client(self: &Rc<Self>, machine: Option<usize>) -> Rc<dyn Bucket> {
         Rc::new(Client { store: self.clone(), machine })
     }
 
-    pub fn objects(&self) -> Ref<'_, Objects> {
+    pub(crate) fn objects(&self) -> Ref<'_, Objects> {
         self.objects.borrow()
     }
 
     /// For an operator, who keeps no rule.
-    pub fn objects_mut(&self) -> RefMut<'_, Objects> {
+    pub(crate) fn objects_mut(&self) -> RefMut<'_, Objects> {
         self.objects.borrow_mut()
     }
 
-    pub fn disturb(&self, trouble: Trouble, machine: Option<usize>, for_ms: usize) {
+    pub(crate) fn disturb(&self, trouble: Trouble, machine: Option<usize>, for_ms: usize) {
         let schedule = &mut *self.schedule.borrow_mut();
         schedule.troubles.push((trouble, machine, schedule.now_ms + for_ms));
     }
 
     /// Ends all troubles. Returns the time within which all earlier requests end.
-    pub fn heal(&self) -> usize {
+    pub(crate) fn heal(&self) -> usize {
         let schedule = &mut *self.schedule.borrow_mut();
         schedule.troubles.clear();
         schedule.events.last_key_value().map_or(0, |((ms, _), _)| ms - schedule.now_ms)
     }
 
     /// Does what is due, and returns the manifests that were written.
-    pub fn step(&self, now_ms: usize) -> Vec<Upload> {
+    pub(crate) fn step(&self, now_ms: usize) -> Vec<Upload> {
         let (schedule, mut objects) = (&mut *self.schedule.borrow_mut(), self.objects.borrow_mut());
         schedule.now_ms = now_ms;
         schedule.troubles.retain(|(_, _, end_ms)| *end_ms > now_ms);

@@ -18,14 +18,14 @@ use crate::tiers::PASSING_TOPIC;
 
 /// A manifest that was written, with all batches that it lists.
 #[derive(Clone, Default)]
-pub struct Upload {
+pub(crate) struct Upload {
     pub folder: String,
     pub manifest: Outline,
     pub batches: Chain,
 }
 
 #[derive(Clone, Default)]
-pub struct Objects {
+pub(crate) struct Objects {
     page_keys: usize,
     current: BTreeMap<String, Object>,
     /// The version of each immutable object that was ever written.
@@ -44,15 +44,15 @@ fn version_of(bytes: &[u8]) -> Version {
 }
 
 impl Objects {
-    pub fn new(page_keys: usize) -> Self {
+    pub(crate) fn new(page_keys: usize) -> Self {
         Self { page_keys, ..Self::default() }
     }
 
-    pub fn verdict(&self) -> Result<(), String> {
+    pub(crate) fn verdict(&self) -> Result<(), String> {
         self.violation.clone().map_or(Ok(()), Err)
     }
 
-    pub fn take_uploads(&mut self) -> Vec<Upload> {
+    pub(crate) fn take_uploads(&mut self) -> Vec<Upload> {
         std::mem::take(&mut self.uploads)
     }
 
@@ -62,7 +62,7 @@ impl Objects {
         }
     }
 
-    pub fn get(
+    pub(crate) fn get(
         &self,
         key: &str,
         range: Option<Range<u64>>,
@@ -77,7 +77,7 @@ impl Objects {
         }
     }
 
-    pub fn put(
+    pub(crate) fn put(
         &mut self,
         key: String,
         bytes: &[u8],
@@ -110,13 +110,13 @@ impl Objects {
     }
 
     /// The keys and ends of the manifests of the topics whose names begin with `topic`.
-    pub fn manifests_of(&self, topic: &str) -> Vec<(String, i64)> {
+    pub(crate) fn manifests_of(&self, topic: &str) -> Vec<(String, i64)> {
         let own = self.manifests.iter().filter(|(folder, _)| folder.starts_with(topic));
         own.map(|(folder, it)| (format!("{folder}/manifest"), it.end.0)).collect()
     }
 
     /// Puts an object of an `earlier` time back, against all rules.
-    pub fn put_back(&mut self, key: &str, earlier: &Self) {
+    pub(crate) fn put_back(&mut self, key: &str, earlier: &Self) {
         self.current.insert(key.to_owned(), earlier.current[key].clone());
     }
 
@@ -135,7 +135,7 @@ impl Objects {
         self.uploads.push(Upload { folder: folder.to_owned(), manifest, batches });
     }
 
-    pub fn delete(&mut self, key: &str) {
+    pub(crate) fn delete(&mut self, key: &str) {
         let (folder, name) = key.rsplit_once('/').expect("every object is in a folder");
         if name == "manifest" {
             self.manifests.remove(folder);
@@ -147,7 +147,7 @@ impl Objects {
         self.current.remove(key);
     }
 
-    pub fn list(&self, folder: &str, after: Option<String>) -> Page {
+    pub(crate) fn list(&self, folder: &str, after: Option<String>) -> Page {
         let prefix = format!("{folder}/");
         let from = (Bound::Excluded(after.unwrap_or_else(|| prefix.clone())), Bound::Unbounded);
         let inside = self.current.range(from).take_while(|(key, _)| key.starts_with(&prefix));
@@ -155,7 +155,7 @@ impl Objects {
         (sizes.by_ref().take(self.page_keys).collect(), sizes.next().is_some())
     }
 
-    pub fn folders(&self) -> Vec<String> {
+    pub(crate) fn folders(&self) -> Vec<String> {
         let folders = self.current.keys().filter_map(|key| key.split('/').next());
         let mut folders: Vec<_> = folders.map(str::to_owned).collect();
         folders.dedup();

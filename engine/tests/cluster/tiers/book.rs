@@ -40,7 +40,7 @@ fn entries_of(batches: &Chain) -> Vec<(Header, Slice)> {
     headers_of(batches).map(with_bytes).collect()
 }
 
-pub struct Book {
+pub(crate) struct Book {
     is_compacted: bool,
     /// It also holds the first violation.
     history: Rc<RefCell<History>>,
@@ -51,39 +51,39 @@ pub struct Book {
 }
 
 impl Book {
-    pub fn new(history: Rc<RefCell<History>>, is_compacted: bool) -> Self {
+    pub(crate) fn new(history: Rc<RefCell<History>>, is_compacted: bool) -> Self {
         let (entries, upload, stable_end) = Default::default();
         Self { is_compacted, history, entries, upload, stable_end }
     }
 
-    pub fn require(&self, holds: bool, violation: impl FnOnce() -> String) {
+    pub(crate) fn require(&self, holds: bool, violation: impl FnOnce() -> String) {
         self.history.borrow_mut().require(holds, violation);
     }
 
-    pub fn history(&self) -> &Rc<RefCell<History>> {
+    pub(crate) fn history(&self) -> &Rc<RefCell<History>> {
         &self.history
     }
 
-    pub fn deletable(&self) -> Offset {
+    pub(crate) fn deletable(&self) -> Offset {
         self.history.borrow().deletable()
     }
 
-    pub fn uploaded_end(&self) -> Offset {
+    pub(crate) fn uploaded_end(&self) -> Offset {
         self.upload.manifest.end
     }
 
-    pub fn note_stable(&mut self, end: Offset) {
+    pub(crate) fn note_stable(&mut self, end: Offset) {
         self.stable_end = self.stable_end.max(end);
     }
 
-    pub fn check_replica(&self, node: NodeId, offsets: LogOffsets) {
+    pub(crate) fn check_replica(&self, node: NodeId, offsets: LogOffsets) {
         let end = self.uploaded_end();
         self.require(offsets.log_start() <= end.max(self.deletable()), || {
             format!("tier rule 4: the bucket ends at {end}, but {node:?} has {offsets:?}")
         });
     }
 
-    pub fn check_upload(&mut self, upload: Upload) {
+    pub(crate) fn check_upload(&mut self, upload: Upload) {
         let (start, end, stable) = (upload.manifest.start, upload.manifest.end, self.stable_end);
         self.require(end <= stable.max(start), || {
             format!("tier rule 1: the bucket ends at {end}, but only {stable} is stable")
@@ -102,7 +102,7 @@ impl Book {
     }
 
     /// The `batches` before `end` are final, so each offset must have the batch that it had before.
-    pub fn note(&mut self, batches: &Chain, end: Offset) {
+    pub(crate) fn note(&mut self, batches: &Chain, end: Offset) {
         let is_compacted = self.is_compacted;
         let name = |it: Header| {
             let crc = if is_compacted { 0 } else { it.crc };
@@ -123,7 +123,7 @@ impl Book {
     }
 
     /// Checks the response to a fetch from `from`, whose batches before `end` are final.
-    pub fn check_fetch(&mut self, from: Offset, fetched: &Fetched, end: Offset) {
+    pub(crate) fn check_fetch(&mut self, from: Offset, fetched: &Fetched, end: Offset) {
         self.note(&fetched.records, end);
         let mut offsets = (from.0..).zip(headers_of(&fetched.records));
         let is_whole = self.is_compacted || offsets.all(|(at, it)| it.base_offset.0 == at);
@@ -135,7 +135,7 @@ impl Book {
     }
 
     /// A `read_committed` consumer must always deliver the same batches before `end`.
-    pub fn check_delivery(&mut self, fetched: &Fetched, end: Offset) {
+    pub(crate) fn check_delivery(&mut self, fetched: &Fetched, end: Offset) {
         let mut listed = fetched.aborted.as_deref().unwrap_or_default().to_vec();
         let mut aborted: Vec<ProducerId> = Vec::new();
         for header in headers_of(&fetched.records).filter(|it| it.base_offset < end) {
@@ -153,7 +153,7 @@ impl Book {
     }
 
     /// At the end, each transactional batch was delivered if and only if its marker is a commit.
-    pub fn check_outcomes(&self) {
+    pub(crate) fn check_outcomes(&self) {
         let mut markers = BTreeMap::new();
         for (offset, entry) in self.entries.iter().rev() {
             let producer = entry.header.producer_id;
@@ -169,7 +169,7 @@ impl Book {
 
     /// At the end, a replica knows the producers of all retained batches, also of those that it
     /// has never had on its disk, and no producer whose batches were never committed.
-    pub fn check_producers(&self, node: NodeId, active: &[ActiveProducer]) {
+    pub(crate) fn check_producers(&self, node: NodeId, active: &[ActiveProducer]) {
         let retained = self.entries.range(self.deletable()..).map(|(_, it)| it.header.producer_id);
         let expected: BTreeSet<_> = retained.collect();
         let found: BTreeSet<_> = active.iter().map(|it| it.id).collect();
@@ -182,17 +182,17 @@ impl Book {
     }
 
     /// The leader epoch of the batch at `offset`, if that is known.
-    pub fn epoch_at(&self, offset: Offset) -> Option<i32> {
+    pub(crate) fn epoch_at(&self, offset: Offset) -> Option<i32> {
         self.entries.get(&offset).map(|entry| entry.header.partition_leader_epoch.0)
     }
 
     /// The timestamp of a batch at or after `offset`.
-    pub fn timestamp_near(&self, offset: Offset) -> Option<i64> {
+    pub(crate) fn timestamp_near(&self, offset: Offset) -> Option<i64> {
         self.entries.range(offset..).next().map(|(_, entry)| entry.header.max_timestamp_ms)
     }
 
     /// A look-up of `ms` has found `found`. It must not have missed a batch before `end`.
-    pub fn check_search(&self, ms: i64, found: Option<Offset>, end: Offset) {
+    pub(crate) fn check_search(&self, ms: i64, found: Option<Offset>, end: Offset) {
         let matches = |entry: &Entry| entry.is_searchable && entry.header.max_timestamp_ms >= ms;
         let retained = self.entries.range(self.deletable()..);
         let mut earlier = retained.take_while(|(at, _)| **at < found.unwrap_or(end).min(end));
@@ -204,7 +204,7 @@ impl Book {
     }
 
     /// A replica's `log`, after the batches that only the bucket has.
-    pub fn whole_log(&mut self, log: &Chain) -> Chain {
+    pub(crate) fn whole_log(&mut self, log: &Chain) -> Chain {
         self.note(log, self.uploaded_end());
         if self.is_compacted {
             return log.clone();
@@ -217,7 +217,7 @@ impl Book {
 }
 
 /// Begins the text of a violation in which an offset gets another batch.
-pub const REPLACED: &str = "a final batch is replaced";
+pub(crate) const REPLACED: &str = "a final batch is replaced";
 
 /// Begins the text of a violation in which a client would skip retained records.
-pub const HIDDEN: &str = "retained records are hidden";
+pub(crate) const HIDDEN: &str = "retained records are hidden";

@@ -4,7 +4,7 @@
 //! further topic has large batches and a size limit, and is deleted and created again.
 
 mod book;
-pub mod operator;
+pub(crate) mod operator;
 mod reader;
 
 use std::{cell::RefCell, rc::Rc};
@@ -17,7 +17,7 @@ use millrace_engine::{
     types::{Offset, PartitionIndex, TopicPartition},
 };
 
-pub use self::{
+pub(crate) use self::{
     book::{HIDDEN, REPLACED},
     reader::Reader,
 };
@@ -30,7 +30,7 @@ use crate::{
     transactions,
 };
 
-pub const PASSING_TOPIC: &str = "passing";
+pub(crate) const PASSING_TOPIC: &str = "passing";
 
 /// The ID of the first producer that writes only once.
 const FIRST_IDLE_PRODUCER: i64 = 1 << 40;
@@ -38,7 +38,7 @@ const FIRST_IDLE_PRODUCER: i64 = 1 << 40;
 /// A producer that has written one batch: its partition, its ID and the batch's offset.
 type IdleProducer = (usize, i64, Offset);
 
-pub struct Tiers {
+pub(crate) struct Tiers {
     pub store: Rc<Store>,
     /// They begin with the partitions of the first loads, in the same order.
     pub readers: Vec<Reader>,
@@ -68,20 +68,20 @@ fn wide_batch(name: BatchName, now_ms: i64) -> Accepted {
 }
 
 impl Tiers {
-    pub fn new(store: Rc<Store>, loads: &[Load], is_lossy: bool) -> Self {
+    pub(crate) fn new(store: Rc<Store>, loads: &[Load], is_lossy: bool) -> Self {
         let names = [(PLAIN_TOPIC, 0), (PLAIN_TOPIC, 1), (COMPACTED_TOPIC, 0)];
         let reader = |(name, load): (_, &Load)| Reader::new(name, load.history().clone(), is_lossy);
         let readers = names.into_iter().zip(loads).map(reader).collect();
         Self { store, readers, is_lossy, is_hurrying: false, idle_producers: Rc::default() }
     }
 
-    pub fn add_transactional_topic(&mut self) {
+    pub(crate) fn add_transactional_topic(&mut self) {
         let reader = |at| Reader::new((transactions::TOPIC, at), Rc::default(), self.is_lossy);
         self.readers.extend([0, 1].map(reader));
     }
 
     /// Turns tiering on, unless the topic is an internal one.
-    pub fn configure(&self, topic: &mut NewTopic, random: &mut Random) {
+    pub(crate) fn configure(&self, topic: &mut NewTopic, random: &mut Random) {
         if topic.name.starts_with("__") {
             return;
         }
@@ -101,7 +101,7 @@ impl Tiers {
         }
     }
 
-    pub fn passing_topic(&self, random: &mut Random) -> NewTopic {
+    pub(crate) fn passing_topic(&self, random: &mut Random) -> NewTopic {
         let mut topic = NewTopic::with_defaults(PASSING_TOPIC);
         (topic.partitions, topic.replication_factor) = (1, 2);
         self.configure(&mut topic, random);
@@ -116,7 +116,13 @@ impl Tiers {
     }
 
     /// Sends the requests of one step.
-    pub fn send(&self, image: &Image, machines: &[Machine], random: &mut Random, now_ms: usize) {
+    pub(crate) fn send(
+        &self,
+        image: &Image,
+        machines: &[Machine],
+        random: &mut Random,
+        now_ms: usize,
+    ) {
         for reader in &self.readers {
             reader.send(image, machines, random);
         }
@@ -156,7 +162,7 @@ impl Tiers {
     }
 
     /// Lets the store work, and checks it and the replicas.
-    pub fn step(
+    pub(crate) fn step(
         &self,
         image: Option<&Image>,
         machines: &[Machine],

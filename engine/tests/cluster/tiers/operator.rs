@@ -32,14 +32,14 @@ use crate::{
 };
 
 /// Begins the text of a violation in which an acknowledged record cannot be read.
-pub const LOST: &str = "an acknowledged record is lost";
+pub(crate) const LOST: &str = "an acknowledged record is lost";
 
 const TOPIC: &str = "kept";
 const STEP_MS: usize = 4;
 const PATIENCE_MS: usize = 20_000;
 
 #[derive(Clone, Copy, Debug)]
-pub enum BucketMistake {
+pub(crate) enum BucketMistake {
     /// An older manifest is put back, and later the latest one, or it is rebuilt.
     OlderManifest,
     /// A copy of the disk is started beside the node, and the topic is deleted there.
@@ -53,7 +53,7 @@ pub enum BucketMistake {
 }
 
 impl BucketMistake {
-    pub const ALL: [Self; 5] = [
+    pub(crate) const ALL: [Self; 5] = [
         Self::OlderManifest,
         Self::Clone,
         Self::LostDirectory,
@@ -80,7 +80,7 @@ fn settings() -> Vec<String> {
 }
 
 /// Returns the number of acknowledged records, or the first violation.
-pub fn run(seed: u64, mistake: BucketMistake) -> Result<u64, String> {
+pub(crate) fn run(seed: u64, mistake: BucketMistake) -> Result<u64, String> {
     let is_cluster = matches!(mistake, BucketMistake::LateTiering);
     let mut site = Site::new(seed, is_cluster);
     site.create_topic(is_cluster)?;

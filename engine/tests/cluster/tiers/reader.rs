@@ -45,7 +45,7 @@ impl Target<'_> {
     }
 }
 
-pub struct Reader {
+pub(crate) struct Reader {
     topic: &'static str,
     index: PartitionIndex,
     /// Whether unclean elections may lose what the bucket does not have.
@@ -56,7 +56,7 @@ pub struct Reader {
 }
 
 impl Reader {
-    pub fn new(
+    pub(crate) fn new(
         (topic, index): (&'static str, i32),
         history: Rc<RefCell<History>>,
         is_lossy: bool,
@@ -65,21 +65,24 @@ impl Reader {
         Self { topic, index: PartitionIndex(index), is_lossy, book, positions: Default::default() }
     }
 
-    pub fn state<'a>(&self, image: &'a Image) -> Option<(TopicPartition, &'a PartitionState)> {
+    pub(crate) fn state<'a>(
+        &self,
+        image: &'a Image,
+    ) -> Option<(TopicPartition, &'a PartitionState)> {
         let (topic, partition) = (image.topic(self.topic)?, self.index);
         Some((TopicPartition { topic: topic.id, partition }, topic.partition(partition)?))
     }
 
-    pub fn has_folder(&self, folder: &str) -> bool {
+    pub(crate) fn has_folder(&self, folder: &str) -> bool {
         folder.starts_with(self.topic) && folder.ends_with(&format!("/{}", self.index.0))
     }
 
-    pub fn verdict(&self) -> Result<(), String> {
+    pub(crate) fn verdict(&self) -> Result<(), String> {
         let verdict = self.book.borrow().history().borrow().verdict();
         verdict.map_err(|text| format!("{}-{}: {text}", self.topic, self.index.0))
     }
 
-    pub fn check_replicas(&self, image: &Image, machines: &[Machine]) {
+    pub(crate) fn check_replicas(&self, image: &Image, machines: &[Machine]) {
         let (Some((id, state)), mut book) = (self.state(image), self.book.borrow_mut()) else {
             return;
         };
@@ -94,12 +97,12 @@ impl Reader {
         }
     }
 
-    pub fn rewind(&self) {
+    pub(crate) fn rewind(&self) {
         self.positions.iter().for_each(|it| it.set(Offset(0)));
     }
 
     /// The offset up to which both consumers have read.
-    pub fn position(&self) -> Offset {
+    pub(crate) fn position(&self) -> Offset {
         let lower = self.positions[0].get().min(self.positions[1].get());
         lower.max(self.book.borrow().deletable())
     }
@@ -127,7 +130,12 @@ impl Reader {
     }
 
     /// Sometimes sends a request. A consumer that has reached the end starts again.
-    pub fn send(&self, image: &Image, machines: &[Machine], random: &mut Random) -> Option<()> {
+    pub(crate) fn send(
+        &self,
+        image: &Image,
+        machines: &[Machine],
+        random: &mut Random,
+    ) -> Option<()> {
         let choice = Some(random.below(28)).filter(|it| *it < 7)?;
         let other = random.chance(20).then(|| random.below(machines.len()));
         let target = self.target(image, machines, other)?;
@@ -147,7 +155,7 @@ impl Reader {
     }
 
     /// Lets both consumers go on as fast as they can.
-    pub fn hurry(&self, image: &Image, machines: &[Machine]) -> Option<()> {
+    pub(crate) fn hurry(&self, image: &Image, machines: &[Machine]) -> Option<()> {
         let target = self.target(image, machines, None)?;
         (0..2).try_for_each(|consumer| self.fetch(&target, consumer, (u16::MAX, 0)))
     }

@@ -9,15 +9,15 @@ use millrace_engine::{
 };
 
 /// The number of a transaction among all of one run. Its records carry it as their base timestamp.
-pub type Serial = usize;
+pub(crate) type Serial = usize;
 
 /// A group's offsets by partition. A transaction commits its serial as the offset of partition 0,
 /// and of a partition that no other transaction uses.
-pub type Offsets = BTreeMap<i32, Serial>;
+pub(crate) type Offsets = BTreeMap<i32, Serial>;
 
 /// The transactions whose records a `read_committed` consumer delivers from this response, and the
 /// offset of its next fetch.
-pub fn visible_in(fetched: &Fetched) -> (Vec<Serial>, Option<Offset>) {
+pub(crate) fn visible_in(fetched: &Fetched) -> (Vec<Serial>, Option<Offset>) {
     let mut listed = fetched.aborted.as_deref().unwrap_or_default().to_vec();
     let (mut aborted, mut visible, mut next, mut at) = (BTreeSet::new(), Vec::new(), None, 0);
     while let Some(header) = Header::from_chain(&fetched.records, at) {
@@ -48,27 +48,27 @@ enum Fate {
 
 /// All transactions of a run.
 #[derive(Default)]
-pub struct Ledger {
+pub(crate) struct Ledger {
     /// Each with the index of its transactional ID.
     transactions: Vec<(usize, Fate)>,
     violation: Option<String>,
 }
 
 impl Ledger {
-    pub fn verdict(&self) -> Result<(), String> {
+    pub(crate) fn verdict(&self) -> Result<(), String> {
         self.violation.clone().map_or(Ok(()), Err)
     }
 
-    pub fn begin(&mut self, owner: usize) -> Serial {
+    pub(crate) fn begin(&mut self, owner: usize) -> Serial {
         self.transactions.push((owner, Fate::NotCommitted));
         self.transactions.len() - 1
     }
 
-    pub fn commits_of(&self, owner: usize) -> usize {
+    pub(crate) fn commits_of(&self, owner: usize) -> usize {
         self.transactions.iter().filter(|it| **it == (owner, Fate::Committed)).count()
     }
 
-    pub fn request_commit(&mut self, serial: Serial, is_replaced: bool) {
+    pub(crate) fn request_commit(&mut self, serial: Serial, is_replaced: bool) {
         let fate = &mut self.transactions[serial].1;
         if *fate == Fate::NotCommitted {
             *fate = if is_replaced { Fate::Fenced } else { Fate::Unknown };
@@ -76,7 +76,7 @@ impl Ledger {
     }
 
     /// A client was told that the transaction is committed, or was given its records or offset.
-    pub fn observe(&mut self, serial: Serial) {
+    pub(crate) fn observe(&mut self, serial: Serial) {
         let text = match std::mem::replace(&mut self.transactions[serial].1, Fate::Committed) {
             Fate::NotCommitted => "isolation: a consumer has seen the uncommitted",
             Fate::Fenced => "fencing: a replaced producer has committed",
@@ -87,7 +87,11 @@ impl Ledger {
 
     /// At the end, each partition has each committed transaction once, and so have the groups'
     /// offsets. A group's offset of partition 0 is that of its producer's last one.
-    pub fn check(&mut self, partitions: &[Vec<Serial>], offsets: &[Offsets]) -> Result<(), String> {
+    pub(crate) fn check(
+        &mut self,
+        partitions: &[Vec<Serial>],
+        offsets: &[Offsets],
+    ) -> Result<(), String> {
         let in_groups = offsets.iter().flat_map(|it| it.range(1..)).map(|it| *it.1).collect();
         let counts = |serial| {
             partitions

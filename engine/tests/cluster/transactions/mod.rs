@@ -23,14 +23,14 @@ use self::{
 };
 use crate::machine::Machine;
 
-pub const TOPIC: &str = "ledger";
+pub(crate) const TOPIC: &str = "ledger";
 const PARTITIONS: usize = 2;
 
 /// The transactional IDs, which also name their groups.
 const IDS: [&str; 2] = ["first", "second"];
 
 /// The topics that the clients need, besides `__consumer_offsets`.
-pub fn topics() -> [NewTopic; 2] {
+pub(crate) fn topics() -> [NewTopic; 2] {
     [(TOPIC, 2), (TRANSACTION_STATE_TOPIC, 2)].map(|(name, partitions)| NewTopic {
         partitions,
         replication_factor: 3,
@@ -68,14 +68,14 @@ struct Application {
     offsets: Rc<RefCell<Option<Offsets>>>,
 }
 
-pub struct Clients {
+pub(crate) struct Clients {
     ledger: Rc<RefCell<Ledger>>,
     applications: [Application; IDS.len()],
     consumers: [Rc<RefCell<Consumer>>; PARTITIONS],
 }
 
 impl Clients {
-    pub fn new() -> Self {
+    pub(crate) fn new() -> Self {
         let ledger = Rc::<RefCell<Ledger>>::default();
         let applications = [0, 1].map(|owner| Application {
             newest: Rc::new(Producer::new(owner, ledger.clone()).into()),
@@ -85,17 +85,17 @@ impl Clients {
         Self { ledger, applications, consumers: Default::default() }
     }
 
-    pub fn verdict(&self) -> Result<(), String> {
+    pub(crate) fn verdict(&self) -> Result<(), String> {
         self.ledger.borrow().verdict()
     }
 
     /// The number of commits of each transactional ID.
-    pub fn commits(&self) -> [usize; IDS.len()] {
+    pub(crate) fn commits(&self) -> [usize; IDS.len()] {
         [0, 1].map(|owner| self.ledger.borrow().commits_of(owner))
     }
 
     /// Lets each producer send a request, and sometimes starts a new instance beside an old one.
-    pub fn produce(&mut self, machines: &[Machine], random: &mut Random, now_ms: usize) {
+    pub(crate) fn produce(&mut self, machines: &[Machine], random: &mut Random, now_ms: usize) {
         for (owner, application) in self.applications.iter_mut().enumerate() {
             let Application { newest, older, .. } = application;
             if newest.borrow().has_identity() {
@@ -114,7 +114,7 @@ impl Clients {
     }
 
     /// Sends a fetch of records or of stable offsets.
-    pub fn consume(&self, machines: &[Machine], random: &mut Random) -> Option<()> {
+    pub(crate) fn consume(&self, machines: &[Machine], random: &mut Random) -> Option<()> {
         let (choice, at) = (random.below(12), random.below(PARTITIONS));
         let machine = &machines[random.below(machines.len())];
         let (asked, ledger) = (machine.shard()?, self.ledger.clone());
@@ -146,7 +146,7 @@ impl Clients {
     }
 
     /// Whether no transaction is open anywhere, and the consumers have read everything.
-    pub fn is_settled(&self, machines: &[Machine]) -> bool {
+    pub(crate) fn is_settled(&self, machines: &[Machine]) -> bool {
         let shards = || machines.iter().flat_map(Machine::shards);
         let has_read = |(at, consumer): (usize, &Rc<RefCell<Consumer>>)| {
             let mut logs =
@@ -159,11 +159,11 @@ impl Clients {
     }
 
     /// Has the offsets be fetched again.
-    pub fn forget_offsets(&self) {
+    pub(crate) fn forget_offsets(&self) {
         self.applications.iter().for_each(|it| *it.offsets.borrow_mut() = None);
     }
 
-    pub fn check(&self) -> Result<(), String> {
+    pub(crate) fn check(&self) -> Result<(), String> {
         let partitions = self.consumers.each_ref().map(|it| it.borrow().visible.clone());
         let offsets =
             self.applications.each_ref().map(|it| it.offsets.take().expect("it is settled"));

@@ -46,7 +46,7 @@ enum Reply {
 
 /// A request, with all that the producer knew when it made it.
 #[derive(Clone, Copy)]
-pub struct Request {
+pub(crate) struct Request {
     /// The index of the transactional ID. The second one uses the second protocol.
     owner: usize,
     step: Step,
@@ -58,7 +58,7 @@ pub struct Request {
     turn: u64,
 }
 
-pub struct Producer {
+pub(crate) struct Producer {
     next: Request,
     /// A write that was given up by an abort, and that the network delivers afterwards.
     late: Option<Request>,
@@ -70,26 +70,26 @@ pub struct Producer {
 }
 
 impl Producer {
-    pub fn new(owner: usize, ledger: Rc<RefCell<Ledger>>) -> Self {
+    pub(crate) fn new(owner: usize, ledger: Rc<RefCell<Ledger>>) -> Self {
         let (step, sequences, fresh_id) = (Step::Init, [0; PARTITIONS], ProducerId::NONE);
         let next = Request { owner, step, identity: None, serial: 0, sequences, fresh_id, turn: 0 };
         Self { next, late: None, sent_ms: 0, in_flight: Rc::default(), is_replaced: false, ledger }
     }
 
-    pub fn has_identity(&self) -> bool {
+    pub(crate) fn has_identity(&self) -> bool {
         self.next.identity.is_some()
     }
 
-    pub fn is_dead(&self) -> bool {
+    pub(crate) fn is_dead(&self) -> bool {
         self.next.step == Step::Dead
     }
 
-    pub fn replace(&mut self) {
+    pub(crate) fn replace(&mut self) {
         self.is_replaced = true;
     }
 
     /// The request to send now, with what marks it as in flight.
-    pub fn poll(&mut self, random: &mut Random, now_ms: usize) -> Option<(Request, Rc<()>)> {
+    pub(crate) fn poll(&mut self, random: &mut Random, now_ms: usize) -> Option<(Request, Rc<()>)> {
         let waits = Rc::strong_count(&self.in_flight) > 1 && now_ms < self.sent_ms + REPEAT_MS;
         if waits || self.is_dead() {
             return None;
@@ -166,7 +166,7 @@ impl Request {
     }
 
     /// The partition whose leader gets the request, as this shard knows the topics.
-    pub fn target(&self, shard: &Shard<FakeEnv>) -> Option<TopicPartition> {
+    pub(crate) fn target(&self, shard: &Shard<FakeEnv>) -> Option<TopicPartition> {
         match self.step {
             Step::Produce(at) => partition_of(&shard.image(), at),
             Step::Offsets => shard.coordinator_of(IDS[self.owner]),
@@ -174,7 +174,7 @@ impl Request {
         }
     }
 
-    pub async fn send(
+    pub(crate) async fn send(
         self,
         shard: Shard<FakeEnv>,
         to: TopicPartition,

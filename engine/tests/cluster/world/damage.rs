@@ -19,7 +19,7 @@ const BLOCK_BYTES: usize = 4_096;
 
 /// The kinds of file on a node's disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Files {
+pub(crate) enum Files {
     Journals,
     Segments,
     Indexes,
@@ -34,7 +34,7 @@ pub enum Files {
 
 impl Files {
     /// Each kind, as often as it is to be chosen.
-    pub const ALL: [Self; 10] = [
+    pub(crate) const ALL: [Self; 10] = [
         Self::Journals,
         Self::Journals,
         Self::Segments,
@@ -63,7 +63,7 @@ impl Files {
 
 /// Which nodes are down when the damage happens.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Outage {
+pub(crate) enum Outage {
     /// A bit flips under the running node.
     None,
     OneNode,

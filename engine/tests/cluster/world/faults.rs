@@ -25,7 +25,7 @@ use crate::{
 pub(super) const AIM_MS: usize = 3_000;
 
 #[derive(Clone, Copy, Debug)]
-pub enum Fault {
+pub(crate) enum Fault {
     Crash,
     CrashOfAll,
     Pause,
@@ -77,17 +77,17 @@ pub enum Fault {
 }
 
 /// These heal the cluster first and take long, so runs with them have fewer overlapping faults.
-pub const AIMED_AT_REPLICATION: [Fault; 4] =
+pub(crate) const AIMED_AT_REPLICATION: [Fault; 4] =
     [Fault::WipeInOutage, Fault::DeposedLeader, Fault::CutOffLeader, Fault::LostTail];
 
 /// Every sickness, of every target.
-pub fn one_sick_node() -> Vec<Fault> {
+pub(crate) fn one_sick_node() -> Vec<Fault> {
     let targets = [Target::QuorumLeader, Target::QuorumFollower];
     Sickness::ALL.iter().flat_map(|it| targets.map(|at| Fault::OneSickNode(*it, at))).collect()
 }
 
 /// Damage to every kind of file, in every kind of outage.
-pub fn damage() -> Vec<Fault> {
+pub(crate) fn damage() -> Vec<Fault> {
     let outages = [Outage::OneNode, Outage::AllNodes];
     let stopped = Files::ALL.iter().flat_map(|it| outages.map(|at| Fault::Damage(*it, at)));
     let running = [Files::Segments, Files::Indexes].map(|it| Fault::Damage(it, Outage::None));
@@ -95,7 +95,7 @@ pub fn damage() -> Vec<Fault> {
 }
 
 /// The faults that only a run with tiered storage has, each as often as it is to be chosen.
-pub fn tier_faults() -> Vec<Fault> {
+pub(crate) fn tier_faults() -> Vec<Fault> {
     let aimed = [TierFault::NewLeader, TierFault::StaleUploader, TierFault::CrashInOutage];
     let brief = [TierFault::DeleteRecords, TierFault::TopicDeletion, TierFault::TopicSettings];
     let store = Trouble::ALL.map(TierFault::Store).repeat(3);
@@ -104,7 +104,7 @@ pub fn tier_faults() -> Vec<Fault> {
 }
 
 /// The faults of every kind of run, each as often as it is to be chosen, and the `extra` ones.
-pub fn all_faults_and(extra: &[Fault]) -> Vec<Fault> {
+pub(crate) fn all_faults_and(extra: &[Fault]) -> Vec<Fault> {
     let weights = [
         (Fault::Crash, 5),
         (Fault::CrashOfAll, 1),

@@ -26,7 +26,7 @@ const ATTEMPT_MS: usize = 300;
 
 impl World {
     /// The same world with a topic that two mirrors copy.
-    pub fn with_mirrors(mut self) -> Self {
+    pub(crate) fn with_mirrors(mut self) -> Self {
         self.loads.push(Load::mirrored());
         self
     }

@@ -1,17 +1,17 @@
 //! One run: the cluster forms, suffers faults under load, is healed, and must recover.
 
 mod busy_and_far;
-pub mod damage;
-pub mod faults;
+pub(crate) mod damage;
+pub(crate) mod faults;
 mod large_batches;
 mod mirror;
-pub mod operator;
+pub(crate) mod operator;
 mod queue;
-pub mod routine;
+pub(crate) mod routine;
 mod schemas;
-pub mod sickness;
-pub mod slowness;
-pub mod tiers;
+pub(crate) mod sickness;
+pub(crate) mod slowness;
+pub(crate) mod tiers;
 
 use std::{cell::RefCell, collections::BTreeSet, fmt, rc::Rc, sync::Arc, time::Duration};
 
@@ -39,13 +39,13 @@ use crate::{
 };
 
 /// Begins the text of a violation that loses nothing.
-pub const LIVENESS: &str = "no progress";
+pub(crate) const LIVENESS: &str = "no progress";
 
 const STEP_MS: usize = 4;
 const FAULTY_MS: usize = 8_000;
 const RECOVERY_MS: usize = 30_000;
 
-pub struct World {
+pub(crate) struct World {
     random: Random,
     now_ms: usize,
     wires: Rc<Wires>,
@@ -80,12 +80,12 @@ pub struct World {
 }
 
 impl World {
-    pub fn new(seed: u64) -> Self {
+    pub(crate) fn new(seed: u64) -> Self {
         Self::with_settings(seed, &[])
     }
 
     /// A world in which these broker settings replace the seed's choice.
-    pub fn with_settings(seed: u64, fixed: &[&str]) -> Self {
+    pub(crate) fn with_settings(seed: u64, fixed: &[&str]) -> Self {
         Self::with_machines(seed, fixed, None)
     }
 
@@ -138,23 +138,23 @@ impl World {
     }
 
     /// The same world with transactional clients too.
-    pub fn with_transactions(mut self) -> Self {
+    pub(crate) fn with_transactions(mut self) -> Self {
         self.tiers.iter_mut().for_each(Tiers::add_transactional_topic);
         Self { transactions: Some(transactions::Clients::new()), ..self }
     }
 
     /// The same world with consumers that keep their watches.
-    pub fn with_watchers(self, watchers: Watchers) -> Self {
+    pub(crate) fn with_watchers(self, watchers: Watchers) -> Self {
         Self { watchers: Some(watchers), ..self }
     }
 
     /// Only forms the cluster, from nodes that know its ID before they meet.
-    pub fn form_formatted(mut self) -> Result<u64, String> {
+    pub(crate) fn form_formatted(mut self) -> Result<u64, String> {
         self.machines.iter().for_each(Machine::format);
         self.form().map(|()| 0)
     }
 
-    pub fn run(mut self, faults: &[Fault]) -> Result<u64, String> {
+    pub(crate) fn run(mut self, faults: &[Fault]) -> Result<u64, String> {
         self.suffer(faults, FAULTY_MS)?;
         self.heal();
         self.heal_store()?;
@@ -187,7 +187,7 @@ impl World {
     }
 
     /// Forms the cluster, and injects faults under load for so long.
-    pub fn suffer(&mut self, faults: &[Fault], faulty_ms: usize) -> Result<(), String> {
+    pub(crate) fn suffer(&mut self, faults: &[Fault], faulty_ms: usize) -> Result<(), String> {
         self.form()?;
         self.create_queue()?;
         self.create_schemas()?;

@@ -7,7 +7,7 @@ use crate::queue::{self, Queue};
 
 impl World {
     /// A world in which a share group consumes the plain topic.
-    pub fn with_queue(seed: u64) -> Self {
+    pub(crate) fn with_queue(seed: u64) -> Self {
         Self { wants_queue: true, ..Self::with_settings(seed, &queue::SETTINGS) }
     }
 

@@ -18,7 +18,7 @@ use crate::machine::{Ending, Machine};
 const LATE_MS: usize = 5_000;
 
 #[derive(Clone, Copy, Debug)]
-pub enum Routine {
+pub(crate) enum Routine {
     /// One node restarts, whatever state the others are in.
     Restart,
     /// One node stays away while the others restart one by one.

@@ -12,7 +12,7 @@ const ATTEMPT_MS: usize = 300;
 
 impl World {
     /// The same world with registries that race on all nodes.
-    pub fn with_registries(self) -> Self {
+    pub(crate) fn with_registries(self) -> Self {
         Self { registries: Some(Registries::default()), ..self }
     }
 

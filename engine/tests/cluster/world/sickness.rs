@@ -29,12 +29,12 @@ const STALE_MS: usize = 3_000;
 const SICK_MS: usize = 4_000;
 
 /// Begin the texts of the violations.
-pub const PAUSED: &str = "no progress: writes have paused";
-pub const STALE: &str = "stale metadata";
-pub const FLAPPING: &str = "the ISR flaps";
+pub(crate) const PAUSED: &str = "no progress: writes have paused";
+pub(crate) const STALE: &str = "stale metadata";
+pub(crate) const FLAPPING: &str = "the ISR flaps";
 
 #[derive(Clone, Copy, Debug)]
-pub enum Target {
+pub(crate) enum Target {
     QuorumLeader,
     QuorumFollower,
 }

@@ -12,7 +12,7 @@ use super::{PARTITIONS, Summary, World, sickness::PAUSED};
 use crate::machine::Ending;
 
 /// Begins the text of a violation.
-pub const UNREADABLE: &str = "no progress: reads have paused";
+pub(crate) const UNREADABLE: &str = "no progress: reads have paused";
 
 /// The shortest and the longest fsync of each kind of slow cluster.
 const SYNC_MS: [(usize, usize); 3] = [(600, 3_000), (600, 3_000), (300, 2_000)];

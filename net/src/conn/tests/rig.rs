@@ -36,7 +36,7 @@ use crate::{
 };
 
 /// Bytes of Produce requests that may wait for long work.
-pub const LONG_FRAMES_BYTES: usize = 1 << 20;
+pub(crate) const LONG_FRAMES_BYTES: usize = 1 << 20;
 
 /// What a broker starts from.
 #[derive(Clone)]
@@ -48,7 +48,7 @@ struct Start {
 
 /// Runs `main` on one shard that owns the topics "orders" and "packed", whose batches are to be
 /// recompressed.
-pub fn on_a_shard<T: Future<Output = ()> + 'static>(
+pub(crate) fn on_a_shard<T: Future<Output = ()> + 'static>(
     main: impl Fn(Rc<Broker>) -> T + Send + Sync + 'static,
 ) {
     let folder = tempfile::tempdir().expect("a directory");
@@ -132,7 +132,7 @@ async fn broker(context: ShardContext<Message>, start: Start) -> Broker {
 }
 
 /// A connected socket and the other end of it.
-pub fn connected() -> (TcpStream, TcpStream) {
+pub(crate) fn connected() -> (TcpStream, TcpStream) {
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).expect("a free port");
     let address = listener.local_addr().expect("bound");
     let client = TcpStream::connect(address).expect("listening");
@@ -140,12 +140,12 @@ pub fn connected() -> (TcpStream, TcpStream) {
 }
 
 /// The broker's end of a connection.
-pub fn arrival(socket: TcpStream) -> Arrival {
+pub(crate) fn arrival(socket: TcpStream) -> Arrival {
     Arrival { accepted: socket.try_into().expect("connected"), listener: 0 }
 }
 
 /// `count` connections of which nobody reads or writes. They share a socket.
-pub fn idle(connections: &Rc<Connections>, count: usize) -> (TcpStream, Vec<Rc<Shared>>) {
+pub(crate) fn idle(connections: &Rc<Connections>, count: usize) -> (TcpStream, Vec<Rc<Shared>>) {
     let (client, socket) = connected();
     let one = |_| {
         let socket = socket.try_clone().expect("descriptors are left");

@@ -45,44 +45,44 @@ use crate::{
 };
 
 /// What every handler of a shard works with.
-pub struct Broker {
+pub(crate) struct Broker {
     /// The shard of this thread.
-    pub shard: Shard<RealEnv>,
+    pub(crate) shard: Shard<RealEnv>,
     /// The one writer of metadata.
-    pub meta: MetaHandle,
+    pub(crate) meta: MetaHandle,
     /// Version of the newest image given to the shards.
-    pub published: Arc<AtomicU64>,
+    pub(crate) published: Arc<AtomicU64>,
     /// In a cluster, what the control thread knows of the quorum.
-    pub quorum: Option<SharedStatus>,
+    pub(crate) quorum: Option<SharedStatus>,
     /// The settings that the broker was started with. Those that can change since are in the image.
-    pub config: Arc<BrokerConfig>,
+    pub(crate) config: Arc<BrokerConfig>,
     /// Settings that every request asks for, resolved once.
-    pub settings: Settings,
+    pub(crate) settings: Settings,
     /// Builds every answer of this shard, out of a pool of its own: an answer must not wait for
     /// the memory that it would free.
-    pub encoder: RefCell<Encoder>,
+    pub(crate) encoder: RefCell<Encoder>,
     /// The bytes of produced batches at the compute pool. The bound keeps its queue short for
     /// logins, group assignments and compaction.
-    pub long_frames: Semaphore,
+    pub(crate) long_frames: Semaphore,
     /// The produced batches that wait for a disk.
     pub(crate) disk_queues: DiskQueues,
     /// Memory of the requests that are decoded and not yet answered.
-    pub decoded: DecodedRequests,
+    pub(crate) decoded: DecodedRequests,
     /// One permit for building a large response about settings or groups. Nothing accounts for its
     /// memory until it is encoded.
-    pub describing: Semaphore,
+    pub(crate) describing: Semaphore,
     /// Bounds the wide responses that are being built or encoded.
     pub(crate) wide_responses: WideResponses,
     /// Limits the partitions on which DeleteRecords runs at a time.
-    pub deleting: Semaphore,
+    pub(crate) deleting: Semaphore,
     /// The fetch sessions that began on this shard.
-    pub sessions: RefCell<Sessions>,
+    pub(crate) sessions: RefCell<Sessions>,
     /// This shard's block of producer ids.
-    pub producer_ids: ProducerIds,
+    pub(crate) producer_ids: ProducerIds,
     /// What this host is to its clients; the same for all shards.
-    pub nodes: Arc<Nodes>,
+    pub(crate) nodes: Arc<Nodes>,
     /// Counts requests, traffic and connections.
-    pub recorder: Rc<Recorder>,
+    pub(crate) recorder: Rc<Recorder>,
     /// The loads of all shards.
     pub(crate) loads: LoadBoard,
     /// The topics that Produce requests hold.
@@ -105,32 +105,32 @@ pub struct Broker {
 
 /// Settings resolved from the broker's configuration at start.
 #[derive(Clone, Copy, Debug)]
-pub struct Settings {
+pub(crate) struct Settings {
     /// `socket.request.max.bytes`.
-    pub frame_cap_bytes: usize,
+    pub(crate) frame_cap_bytes: usize,
     /// `connections.max.idle.ms`.
-    pub idle_timeout: Duration,
+    pub(crate) idle_timeout: Duration,
     /// `fetch.max.bytes`.
-    pub fetch_max_bytes: usize,
+    pub(crate) fetch_max_bytes: usize,
     /// `auto.create.topics.enable`.
-    pub auto_create_topics: bool,
+    pub(crate) auto_create_topics: bool,
 }
 
 /// Who is asking, and through which listener.
 #[derive(Clone, Debug)]
-pub struct Peer {
+pub(crate) struct Peer {
     /// Index of the listener that the client came through.
-    pub listener: usize,
+    pub(crate) listener: usize,
     /// Whether the connection needs neither TLS nor SASL before its requests.
-    pub authenticated: bool,
+    pub(crate) authenticated: bool,
     /// Its user and the state of its SASL session; clones share it.
     pub(crate) login: Rc<Login>,
     pub(in crate::handler) telemetry: Rc<ConnectionTelemetry>,
     pub(in crate::handler) heartbeat_timing: Rc<HeartbeatTiming>,
     /// Where it is.
-    pub address: IpAddr,
+    pub(crate) address: IpAddr,
     /// Whether the client is throttled for exceeding a quota.
-    pub throttle: Throttle,
+    pub(crate) throttle: Throttle,
     /// Whether other connections need the memory of its latest fetch soon.
     pub(crate) is_crowding: Cell<bool>,
     /// Selects the budget of its next fetch response.
@@ -151,8 +151,7 @@ pub struct Peer {
 
 impl Peer {
     /// The peer of a connection that came from `address` through the listener of that index.
-    #[must_use]
-    pub fn of(listener: usize, address: IpAddr) -> Self {
+    pub(crate) fn of(listener: usize, address: IpAddr) -> Self {
         Self {
             listener,
             authenticated: true,
@@ -186,8 +185,7 @@ impl Peer {
     }
 
     /// The name of its user without `User:`, or `ANONYMOUS`.
-    #[must_use]
-    pub fn user(&self) -> &str {
+    pub(crate) fn user(&self) -> &str {
         self.login.user()
     }
 
@@ -242,8 +240,7 @@ impl Broker {
     }
 
     /// The metadata in force.
-    #[must_use]
-    pub fn image(&self) -> Arc<Image> {
+    pub(crate) fn image(&self) -> Arc<Image> {
         self.shard.image()
     }
 }

@@ -13,7 +13,7 @@ use millrace_engine::{
 use crate::limits;
 
 /// The budgets for small and for large requests.
-pub struct DecodedRequests {
+pub(crate) struct DecodedRequests {
     small: Semaphore,
     large: Semaphore,
 }
@@ -26,8 +26,7 @@ impl Default for DecodedRequests {
 
 impl DecodedRequests {
     /// The budgets of a shard under a memory limit.
-    #[must_use]
-    pub fn scaled(scale: MemoryScale) -> Self {
+    pub(crate) fn scaled(scale: MemoryScale) -> Self {
         Self {
             small: Semaphore::new(scale.apply(limits::DECODED_SMALL_BYTES_PER_SHARD)),
             large: Semaphore::new(scale.apply(limits::DECODED_LARGE_BYTES_PER_SHARD)),
@@ -35,7 +34,7 @@ impl DecodedRequests {
     }
 
     /// Waits until `bytes` fit the budget, after earlier requests of the same size class.
-    pub async fn reserve(&self, bytes: usize) -> Permit {
+    pub(crate) async fn reserve(&self, bytes: usize) -> Permit {
         let is_small = bytes <= limits::DECODED_SMALL_BYTES;
         let semaphore = if is_small { &self.small } else { &self.large };
         semaphore.acquire(bytes).await

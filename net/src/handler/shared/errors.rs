@@ -14,8 +14,7 @@ use crate::wire::ErrorCode;
 /// metadata, and nobody blames the batch. Only Fetch reports corrupt stored bytes as such.
 /// What was busy is retried as well, and ListOffsets has a code of its own for it
 /// (see its handler).
-#[must_use]
-pub fn code_of_failure(failure: Failure) -> ErrorCode {
+pub(crate) fn code_of_failure(failure: Failure) -> ErrorCode {
     match failure {
         Failure::NotOwner => ErrorCode::NotLeaderOrFollower,
         Failure::OffsetOutOfRange => ErrorCode::OffsetOutOfRange,
@@ -41,8 +40,7 @@ pub fn code_of_failure(failure: Failure) -> ErrorCode {
 }
 
 /// The error code of a batch that did not pass the checks.
-#[must_use]
-pub fn code_of_rejection(rejection: &Rejection) -> ErrorCode {
+pub(crate) fn code_of_rejection(rejection: &Rejection) -> ErrorCode {
     match rejection {
         Rejection::Corrupt => ErrorCode::CorruptMessage,
         Rejection::InvalidRecord { .. } => ErrorCode::InvalidRecord,
@@ -54,8 +52,7 @@ pub fn code_of_rejection(rejection: &Rejection) -> ErrorCode {
 }
 
 /// The error code of a refused metadata change.
-#[must_use]
-pub fn code_of_refusal(refusal: &Refusal) -> ErrorCode {
+pub(crate) fn code_of_refusal(refusal: &Refusal) -> ErrorCode {
     match refusal {
         Refusal::InvalidTopic(_) => ErrorCode::InvalidTopicException,
         Refusal::TopicExists(_) => ErrorCode::TopicAlreadyExists,
@@ -78,8 +75,7 @@ pub fn code_of_refusal(refusal: &Refusal) -> ErrorCode {
 
 /// The error code of what the coordinator of a group refused. Some requests have codes of their own
 /// for the same, see the group handlers.
-#[must_use]
-pub fn code_of_group_refusal(refusal: &GroupRefusal) -> ErrorCode {
+pub(crate) fn code_of_group_refusal(refusal: &GroupRefusal) -> ErrorCode {
     match refusal {
         GroupRefusal::InvalidGroupId => ErrorCode::InvalidGroupId,
         GroupRefusal::NoSuchGroup => ErrorCode::GroupIdNotFound,

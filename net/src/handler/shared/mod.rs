@@ -7,7 +7,7 @@ mod dead_letter_topics;
 pub(super) mod decode_budget;
 pub(super) mod disk_queues;
 pub(super) mod duplicates;
-pub mod errors;
+pub(crate) mod errors;
 pub(super) mod fan_out;
 pub(super) mod handovers;
 mod heartbeat_timing;
@@ -38,16 +38,7 @@ pub(super) use self::{
     wide_responses::Steps,
 };
 
-/// Fills the named fields of a message and leaves the rest at the protocol's defaults.
-macro_rules! filled {
-    ($kind:ty { $($field:ident: $value:expr),* $(,)? }) => {{
-        #[allow(unused_mut, reason = "a message without a filled field is the default")]
-        let mut message = <$kind>::default();
-        $(message.$field = $value;)*
-        message
-    }};
-}
-pub(crate) use filled;
+pub(crate) use crate::wire::filled;
 
 /// The replica ID of tools that read every replica, such as `kafka-replica-verification.sh`.
 pub(super) const DEBUGGING_CONSUMER: i32 = -2;

@@ -21,27 +21,27 @@ use crate::{
 
 /// What clients are told of one listener of a node.
 #[derive(Clone, Debug)]
-pub struct Advertised {
+pub(crate) struct Advertised {
     /// Kafka's listener name, such as `PLAINTEXT`.
-    pub listener: String,
+    pub(crate) listener: String,
     /// Host that clients are to connect to.
-    pub host: String,
+    pub(crate) host: String,
     /// Port that clients are to connect to.
-    pub port: u16,
+    pub(crate) port: u16,
 }
 
 /// A node, as clients of one listener know it.
 #[derive(Clone, Copy, Debug)]
-pub struct Node<'a> {
+pub(crate) struct Node<'a> {
     /// Its node id.
-    pub id: i32,
+    pub(crate) id: i32,
     /// Where it is reached.
-    pub at: &'a Advertised,
+    pub(crate) at: &'a Advertised,
 }
 
 /// All nodes of this host. The first one has the host's own id, and answers for its metadata.
 #[derive(Debug)]
-pub struct Nodes {
+pub(crate) struct Nodes {
     host: NodeId,
     count: u16,
     /// By node, then by listener.
@@ -52,8 +52,7 @@ pub struct Nodes {
 
 impl Nodes {
     /// How many nodes a host of so many shards is. Beyond the most there may be, shards share one.
-    #[must_use]
-    pub fn count_for(shards: usize, is_per_core: bool) -> u16 {
+    pub(crate) fn count_for(shards: usize, is_per_core: bool) -> u16 {
         let most = if is_per_core { NODES_PER_HOST_MAX } else { 1 };
         u16::try_from(shards).map_or(most, |shards| shards.clamp(1, most))
     }
@@ -62,7 +61,7 @@ impl Nodes {
     ///
     /// # Errors
     /// `Invalid` where their ids could be those of another host's.
-    pub fn check_id(host: NodeId, count: u16) -> Result<()> {
+    pub(crate) fn check_id(host: NodeId, count: u16) -> Result<()> {
         if count == 1 || host.0 < NODE_ID_STEP {
             return Ok(());
         }
@@ -78,7 +77,7 @@ impl Nodes {
     ///
     /// # Errors
     /// As [`Nodes::check_id`].
-    pub fn new(host: NodeId, advertised: Vec<Vec<Advertised>>) -> Result<Self> {
+    pub(crate) fn new(host: NodeId, advertised: Vec<Vec<Advertised>>) -> Result<Self> {
         let count = u16::try_from(advertised.len()).expect("nodes are bounded");
         assert!(count > 0, "a host is a node");
         Self::check_id(host, count)?;
@@ -92,30 +91,28 @@ impl Nodes {
     }
 
     /// The index of the node that serves `shard`. Shards are assigned to nodes round-robin.
-    #[must_use]
-    pub fn index_of(&self, shard: ShardId) -> u16 {
+    pub(crate) fn index_of(&self, shard: ShardId) -> u16 {
         shard.0 % self.count
     }
 
     /// The shards that the node at `index` serves, out of `shards` in total.
-    pub fn shards_at(&self, index: u16, shards: u16) -> impl Iterator<Item = ShardId> {
+    pub(crate) fn shards_at(&self, index: u16, shards: u16) -> impl Iterator<Item = ShardId> {
         (0..shards).map(ShardId).filter(move |shard| self.index_of(*shard) == index)
     }
 
     /// All of them, for a client of that listener, by ascending id.
-    pub fn all(&self, listener: usize) -> impl Iterator<Item = Node<'_>> {
+    pub(crate) fn all(&self, listener: usize) -> impl Iterator<Item = Node<'_>> {
         (0..self.count).map(move |index| self.node(index, listener))
     }
 
     /// The first of them, for a client of that listener.
-    #[must_use]
-    pub fn first(&self, listener: usize) -> Node<'_> {
+    pub(crate) fn first(&self, listener: usize) -> Node<'_> {
         self.node(0, listener)
     }
 
     /// The one that serves `shard`, for a client of that listener.
-    #[must_use]
-    pub fn serving(&self, shard: ShardId, listener: usize) -> Node<'_> {
+    #[cfg(test)]
+    pub(crate) fn serving(&self, shard: ShardId, listener: usize) -> Node<'_> {
         self.node(self.index_of(shard), listener)
     }
 
@@ -124,19 +121,17 @@ impl Nodes {
     }
 
     /// The ids of all of them, ascending.
-    pub fn ids(&self) -> impl Iterator<Item = i32> {
+    pub(crate) fn ids(&self) -> impl Iterator<Item = i32> {
         (0..self.count).map(move |index| id_at(self.host, index))
     }
 
     /// The id by which clients know a replica that `shard` of `host` keeps.
-    #[must_use]
-    pub fn id_on(&self, host: NodeId, shard: ShardId) -> i32 {
+    pub(crate) fn id_on(&self, host: NodeId, shard: ShardId) -> i32 {
         id_at(host, self.index_of(shard))
     }
 
     /// The host that a client means by the id of a node: this one by that of each of its own.
-    #[must_use]
-    pub fn host_of(&self, id: i32) -> NodeId {
+    pub(crate) fn host_of(&self, id: i32) -> NodeId {
         if self.ids().any(|own| own == id) { self.host } else { NodeId(id) }
     }
 }

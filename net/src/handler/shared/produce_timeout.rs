@@ -7,14 +7,14 @@ use millrace_engine::{io::race, shard::signal::Signal};
 /// The deadline of the Produce request that a connection is waiting for. The periodic sweep of all
 /// connections checks it, so a request needs no timer.
 #[derive(Default)]
-pub struct ProduceTimeout {
+pub(crate) struct ProduceTimeout {
     until_ns: Cell<Option<u64>>,
     is_over: Signal,
 }
 
 impl ProduceTimeout {
     /// Ends the wait if the deadline has passed at `now_ns`, on the monotonic clock.
-    pub fn expire_if_due(&self, now_ns: u64) {
+    pub(crate) fn expire_if_due(&self, now_ns: u64) {
         if self.until_ns.get().is_some_and(|until_ns| until_ns <= now_ns) {
             self.is_over.fire();
         }

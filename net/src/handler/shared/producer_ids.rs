@@ -24,7 +24,7 @@ use crate::{
 
 /// The unused IDs of a shard. IDs that are left at shutdown are never handed out.
 #[derive(Default)]
-pub struct ProducerIds {
+pub(crate) struct ProducerIds {
     /// The current block and the next one.
     blocks: RefCell<[Range<i64>; 2]>,
     /// Dropping it wakes [`ProducerIds::keep_reserved`].

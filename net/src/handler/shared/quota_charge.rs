@@ -29,7 +29,7 @@ fn longest_for_time_ms(broker: &Broker) -> u32 {
 
 /// Until when a connection is throttled, on the monotonic clock. 0 means not throttled.
 #[derive(Clone, Debug, Default)]
-pub struct Throttle {
+pub(crate) struct Throttle {
     /// No more requests are read until then.
     unread_until_ns: Cell<u64>,
     /// Requests that were read, except Produce, do not start until then.
@@ -50,18 +50,17 @@ impl Throttle {
     }
 
     /// Whether the connection is not to be read now, or was not until a moment ago.
-    #[must_use]
-    pub fn is_unread(&self) -> bool {
+    pub(crate) fn is_unread(&self) -> bool {
         self.unread_until_ns.get() > 0
     }
 
     /// Waits until the connection may be read again, or the broker stops.
-    pub async fn until_read(&self, broker: &Broker) {
+    pub(crate) async fn until_read(&self, broker: &Broker) {
         wait(&self.unread_until_ns, broker).await;
     }
 
     /// Waits until its next request may be begun, or the broker stops.
-    pub async fn until_answered(&self, broker: &Broker) {
+    pub(crate) async fn until_answered(&self, broker: &Broker) {
         wait(&self.unanswered_until_ns, broker).await;
     }
 }
@@ -80,15 +79,15 @@ async fn wait(until_ns: &Cell<u64>, broker: &Broker) {
 
 /// Whether and for how long a Fetch is throttled.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct ThrottleDecision {
+pub(crate) struct ThrottleDecision {
     /// The throttle time for the response.
-    pub throttle_time_ms: i32,
+    pub(crate) throttle_time_ms: i32,
     /// Whether an empty response replaces the records, which are then not charged.
-    pub is_held_back: bool,
+    pub(crate) is_held_back: bool,
 }
 
 /// The quotas that one request is charged to.
-pub struct QuotaCharge {
+pub(crate) struct QuotaCharge {
     /// The quota for the bytes of a Produce request or a Fetch response.
     bytes: Option<Account>,
     /// The quota for CPU time on this shard.
@@ -132,7 +131,7 @@ impl QuotaCharge {
     }
 
     /// Runs `work`, and measures its CPU time if the client has a quota for it.
-    pub async fn measure<F: Future + ?Sized>(
+    pub(crate) async fn measure<F: Future + ?Sized>(
         &self,
         env: &RealEnv,
         mut work: Pin<&mut F>,
@@ -166,7 +165,13 @@ impl QuotaCharge {
 
     /// Charges a Produce request of `bytes`. Returns the throttle time in milliseconds. As in
     /// Kafka, a request with `acks=0` is charged for its bytes only.
-    pub fn produced(&self, broker: &Broker, peer: &Peer, bytes: usize, is_answered: bool) -> i32 {
+    pub(crate) fn produced(
+        &self,
+        broker: &Broker,
+        peer: &Peer,
+        bytes: usize,
+        is_answered: bool,
+    ) -> i32 {
         let of_bytes =
             self.bytes.as_ref().map_or(0, |account| broker.shard.charge(account, number(bytes)));
         let of_time = if is_answered { self.charge_time(broker) } else { 0 };
@@ -179,7 +184,7 @@ impl QuotaCharge {
     }
 
     /// Charges a Fetch response of `bytes`, or decides that it is replaced by an empty one.
-    pub fn fetched(&self, broker: &Broker, peer: &Peer, bytes: usize) -> ThrottleDecision {
+    pub(crate) fn fetched(&self, broker: &Broker, peer: &Peer, bytes: usize) -> ThrottleDecision {
         let (shard, amount) = (&broker.shard, number(bytes));
         let of_time = self.charge_time(broker);
         let of_bytes = self.bytes.as_ref().map_or(0, |account| shard.estimate(account, amount));
@@ -218,13 +223,13 @@ impl QuotaCharge {
     }
 
     /// The largest Fetch response that the quota can ever allow at once.
-    pub fn most_bytes(&self, broker: &Broker) -> usize {
+    pub(crate) fn most_bytes(&self, broker: &Broker) -> usize {
         let burst = self.bytes.as_ref().map(|account| broker.shard.burst(account));
         burst.map_or(usize::MAX, whole)
     }
 
     /// Charges any other request. Returns the throttle time in milliseconds.
-    pub fn answered(&self, broker: &Broker, peer: &Peer) -> i32 {
+    pub(crate) fn answered(&self, broker: &Broker, peer: &Peer) -> i32 {
         let delay_ms = self.charge_time(broker).max(self.mutations.delay_ms(broker));
         if delay_ms > 0 {
             peer.throttle.answer_nothing(broker, delay_ms);

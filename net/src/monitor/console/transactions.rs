@@ -37,8 +37,9 @@ pub(super) fn open(admin: &mut Admin, viewer: &Viewer, page: usize) -> Result<Va
     let brokers: Vec<i32> = admin.metadata(Some(&[]))?.brokers.into_keys().collect();
     let mut failed = BTreeMap::new();
     for min_duration_ms in AGES_MS {
-        let states = OPEN_STATES.map(str::to_owned).into();
-        let filter = TransactionFilter { states, min_duration_ms, ..TransactionFilter::default() };
+        let mut filter = TransactionFilter::default();
+        filter.states = OPEN_STATES.map(str::to_owned).into();
+        filter.min_duration_ms = min_duration_ms;
         let mut listed = Vec::new();
         for &id in &brokers {
             // With a listener per core, a node has several IDs.

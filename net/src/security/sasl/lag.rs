@@ -15,12 +15,11 @@ use base64::{Engine, prelude::BASE64_STANDARD};
 use millrace_engine::types::NodeId;
 use zeroize::Zeroizing;
 
+use super::LAG_HASH;
 use crate::security::{
     LatestImage, Result, lock,
-    scram::{self, ScramCredential, ScramMechanism},
+    scram::{self, ScramCredential},
 };
-
-pub(super) const HASH: ScramMechanism = ScramMechanism::Sha256;
 
 type Password = Zeroizing<String>;
 
@@ -45,7 +44,7 @@ impl LagLogins {
     }
 
     /// This node's name and password.
-    pub(super) fn own(&self) -> Result<(String, Password)> {
+    pub(in crate::security) fn own(&self) -> Result<(String, Password)> {
         let node = self.metadata.get().map(|image| image.node_id());
         let login = node.and_then(|node| Some((node.0.to_string(), self.password(node)?)));
         login.ok_or_else(|| match self.is_exposed.load(Ordering::Acquire) {
@@ -58,7 +57,7 @@ impl LagLogins {
         let node = NodeId(name.parse().ok()?);
         let (password, mut derived) = (self.password(node)?, lock(&self.derived));
         if derived.get(&node).is_none_or(|(known, _)| *known != password) {
-            let credential = scram::new_credential(HASH, &password);
+            let credential = scram::new_credential(LAG_HASH, &password);
             derived.insert(node, (password, credential));
         }
         derived.get(&node).map(|(_, credential)| credential.clone())

@@ -1,142 +1,14 @@
-//! SASL without I/O: the messages of PLAIN, SCRAM and OAUTHBEARER, for servers and clients.
+//! The server's side of SASL, without I/O. The client's crate has the messages that both share.
 
-mod client;
 mod lag;
 mod oauth;
 mod plain;
-mod scram;
 mod server;
 
-pub use self::client::ClientExchange;
-pub(crate) use self::{
-    client::Credentials,
-    server::{Authenticator, ServerExchange},
-};
+pub(crate) use millrace_client::security::sasl::*;
+
+pub(crate) use self::server::{Authenticator, ServerExchange};
 pub(super) use self::{lag::LagLogins, scram::has_password};
-use super::{
-    Result, Settings,
-    jaas::LoginModule,
-    scram::{ScramCredential, ScramMechanism},
-};
-
-/// A supported mechanism.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Mechanism {
-    Plain,
-    Scram(ScramMechanism),
-    OAuthBearer,
-    /// How nodes log in to measure consumer lag. No setting names it, and no response lists it.
-    Lag,
-}
-
-impl Mechanism {
-    /// Those that settings can name.
-    pub(super) const ALL: [Self; 4] = [
-        Self::Plain,
-        Self::Scram(ScramMechanism::Sha256),
-        Self::Scram(ScramMechanism::Sha512),
-        Self::OAuthBearer,
-    ];
-
-    /// The Java class that has its options in a JAAS file.
-    pub(super) fn login_module(self) -> String {
-        let class = match self {
-            Self::Plain => "plain.PlainLoginModule",
-            Self::Scram(_) | Self::Lag => "scram.ScramLoginModule",
-            Self::OAuthBearer => "oauthbearer.OAuthBearerLoginModule",
-        };
-        format!("org.apache.kafka.common.security.{class}")
-    }
-
-    pub(crate) fn name(self) -> &'static str {
-        match self {
-            Self::Plain => "PLAIN",
-            Self::Scram(ScramMechanism::Sha256) => "SCRAM-SHA-256",
-            Self::Scram(ScramMechanism::Sha512) => "SCRAM-SHA-512",
-            Self::OAuthBearer => "OAUTHBEARER",
-            Self::Lag => "MILLRACE-LAG",
-        }
-    }
-
-    /// The mechanism that `setting` names.
-    pub(super) fn parse(setting: &str, name: &str) -> Result<Self> {
-        Self::ALL.into_iter().find(|it| it.name().eq_ignore_ascii_case(name)).ok_or_else(|| {
-            let name = if name == "GSSAPI" { "Kerberos (GSSAPI, Kafka's default)" } else { name };
-            let all = Self::ALL.map(Self::name).join(", ");
-            format!("{setting}: {name} is not supported; choose from {all}")
-        })
-    }
-}
-
-/// Finds the SCRAM credential of a user.
-pub(crate) type Lookup<'a> = &'a dyn Fn(&str, ScramMechanism) -> Option<ScramCredential>;
-
-/// A user who has authenticated.
-#[derive(Debug, PartialEq, Eq)]
-pub(crate) struct Identity {
-    pub(crate) user: String,
-    /// How long its token is valid.
-    pub(crate) lifetime_ms: Option<u64>,
-}
-
-/// Why a login failed.
-#[derive(Debug, PartialEq, Eq)]
-pub(crate) struct Rejection {
-    /// The name that the client has claimed.
-    pub(crate) user: Option<String>,
-    /// It has no secret, and does not tell whether the user exists.
-    pub(crate) reason: &'static str,
-}
-
-impl From<&'static str> for Rejection {
-    fn from(reason: &'static str) -> Self {
-        Self { user: None, reason }
-    }
-}
-
-impl Rejection {
-    fn of(user: &str, reason: &'static str) -> Self {
-        Self { user: Some(user.to_owned()), reason }
-    }
-}
-
-pub(crate) const WRONG_PASSWORD: &str = "Invalid username or password";
-pub(crate) const RESERVED_USER: &str = "This username is reserved";
-pub(crate) const DELETED_USER: &str = "the session ends, because its SCRAM user was deleted";
-const MALFORMED: &str = "The SASL message is malformed";
-const OTHER_AUTHORIZATION_ID: &str = "The authorization ID differs from the username";
-
-/// The `sasl.jaas.config` of `settings`, which has no options if it is not set.
-pub(super) fn login_module(settings: &Settings) -> Result<LoginModule> {
-    let Some(text) = settings.get("sasl.jaas.config") else { return Ok(LoginModule::default()) };
-    let module = LoginModule::parse(text)?;
-    let own =
-        ["plain.PlainLoginModule", "scram.ScramLoginModule", "oauthbearer.OAuthBearerLoginModule"];
-    match module.class().split_once("org.apache.kafka.common.security.") {
-        Some((_, class)) if own.contains(&class) => Ok(module),
-        _ => Err(format!(
-            "sasl.jaas.config: Kerberos and custom login modules are not supported; use one of \
-             org.apache.kafka.common.security.{{{}}}",
-            own.join(", ")
-        )),
-    }
-}
-
-/// Splits `n,a=NAME,REST` (RFC 5801) into the authorization ID, if there is one, and the rest.
-fn split_header(message: &str) -> Option<(Option<String>, &str)> {
-    let rest = message.strip_prefix("n,").or_else(|| message.strip_prefix("y,"))?;
-    match rest.split_once(',')? {
-        ("" | "a=", rest) => Some((None, rest)),
-        (name, rest) => Some((Some(unescape(name.strip_prefix("a=")?)?), rest)),
-    }
-}
-
-/// A name in which `=2C` stands for a comma and `=3D` for an equals sign.
-fn unescape(name: &str) -> Option<String> {
-    let is_escape = |rest: &str| rest.starts_with("2C") || rest.starts_with("3D");
-    let is_valid = !name.is_empty() && name.split('=').skip(1).all(is_escape);
-    is_valid.then(|| name.replace("=2C", ",").replace("=3D", "="))
-}
 
 #[cfg(test)]
 mod tests;

@@ -8,7 +8,8 @@ use std::{
 use millrace_engine::config::LAG_USER;
 
 use super::{
-    Identity, LagLogins, Lookup, MALFORMED, Mechanism, RESERVED_USER, Rejection, lag, login_module,
+    Identity, LAG_HASH, LagLogins, Lookup, MALFORMED, Mechanism, RESERVED_USER, Rejection,
+    login_module,
     oauth::TokenValidator,
     plain::Users,
     scram::{Challenge, new_nonce},
@@ -123,7 +124,7 @@ impl ServerExchange {
             }
             (_, Some(challenge)) => challenge.verify(message, lookup)?,
             (mechanism, None) => {
-                let hash = if let Mechanism::Scram(hash) = mechanism { hash } else { lag::HASH };
+                let hash = if let Mechanism::Scram(hash) = mechanism { hash } else { LAG_HASH };
                 let (challenge, response) = Challenge::new(hash, message, &new_nonce(), lookup)?;
                 self.challenge = Some(Box::new(challenge));
                 return Ok((response.into(), None));

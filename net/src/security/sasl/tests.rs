@@ -6,7 +6,12 @@ use base64::{Engine, prelude::BASE64_STANDARD};
 use millrace_engine::fuzz;
 
 use super::{scram::Challenge, *};
-use crate::security::scram::{ScramMechanism::Sha256, credential, salted_password};
+use crate::security::Settings;
+use crate::security::scram::{
+    ScramCredential,
+    ScramMechanism::{self, Sha256},
+    credential, salted_password,
+};
 
 const SERVER_NONCE: &str = "%hvYDpWUa2RaTCAfuxFIlj)hNlF$k0";
 const CLIENT_FIRST: &str = "n,,n=user,r=rOprNGfwEbeRWgbNEkqO";

@@ -52,7 +52,7 @@ fn new_address() -> SocketAddr {
 }
 
 /// Gives a node those settings. Returns the address of its SASL listener.
-pub fn secure<'a>(node: &mut Node, users: impl IntoIterator<Item = &'a str>) -> SocketAddr {
+pub(crate) fn secure<'a>(node: &mut Node, users: impl IntoIterator<Item = &'a str>) -> SocketAddr {
     let address = new_address();
     settings(users).iter().for_each(|(name, value)| node.set(name, value));
     node.set("listeners", &format!("{},USERS://{address}", node.setting("listeners")));

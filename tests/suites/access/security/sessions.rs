@@ -13,7 +13,7 @@ use super::rig::{AUTHORIZER, Client, PLAIN, Rig};
 const SESSION: Duration = Duration::from_secs(1);
 
 /// A Fetch of "orders" from offset 0 that waits a minute for a record.
-pub fn waiting_fetch() -> Vec<u8> {
+pub(crate) fn waiting_fetch() -> Vec<u8> {
     let mut body = Writer::default();
     body.i32(-1).i32(60_000).i32(1).i32(1 << 20).u8(0);
     body.i32(1).string("orders").i32(1).i32(0).i64(0).i32(1 << 20);

@@ -1,7 +1,7 @@
 //! Three nodes start, restart and keep their records in each shape that Kafka's images, charts and
 //! roles configure. `tests/fixtures/clusters/README.md` describes the shapes.
 
-pub mod sandbox;
+pub(crate) mod sandbox;
 mod site;
 
 use millrace_tests::cluster::eventually;

@@ -27,19 +27,19 @@ const SETUP: &str = "ip link set lo up
     read -r _";
 
 /// Whether this machine can make sandboxes. If not, it says that the test is skipped.
-pub fn is_available() -> bool {
+pub(crate) fn is_available() -> bool {
     mount::may_mount_with(&["ip", "nsenter", "unshare"])
 }
 
 /// Writes `millrace` and the replacements for Kafka's scripts to a new folder.
-pub fn install_programs(folder: &Path) {
+pub(crate) fn install_programs(folder: &Path) {
     fs::create_dir(folder).expect("our own folder");
     symlink(binary(), folder.join("millrace")).expect("our own folder");
     let output = command::run(&["shims", "install", &folder.to_string_lossy()], "");
     assert!(output.status.success(), "{output:?}");
 }
 
-pub struct Sandbox {
+pub(crate) struct Sandbox {
     /// Keeps the namespaces alive, and ends when its input closes.
     holder: Child,
     folder: PathBuf,
@@ -48,7 +48,7 @@ pub struct Sandbox {
 
 impl Sandbox {
     /// Its commands run in `folder`, and have `programs` first on their path.
-    pub fn new(name: &str, folder: &Path, programs: &Path) -> Self {
+    pub(crate) fn new(name: &str, folder: &Path, programs: &Path) -> Self {
         fs::create_dir_all(folder).expect("our own folder");
         fs::write(folder.join("hosts"), "127.0.0.1 localhost\n").expect("our own folder");
         let mut holder = Command::new("unshare");
@@ -60,18 +60,18 @@ impl Sandbox {
         Self { holder, folder: folder.to_owned(), programs: programs.to_owned() }
     }
 
-    pub fn folder(&self) -> &Path {
+    pub(crate) fn folder(&self) -> &Path {
         &self.folder
     }
 
     /// Replaces the names that it resolves, apart from `localhost`.
-    pub fn set_hosts(&self, lines: &str) {
+    pub(crate) fn set_hosts(&self, lines: &str) {
         let text = format!("127.0.0.1 localhost\n{lines}");
         fs::write(self.folder.join("hosts"), text).expect("our own folder");
     }
 
     /// A program in the sandbox. Brokers that it starts have one shard, and outlast a stalled host.
-    pub fn command(&self, program: &str) -> Command {
+    pub(crate) fn command(&self, program: &str) -> Command {
         let mut command = millrace(Path::new("nsenter"));
         command.args(["--net", "--mount", "--uts", "--target", &self.holder.id().to_string()]);
         command.args(["env", "-C"]).arg(&self.folder).arg(program).stdin(Stdio::null());
@@ -87,13 +87,13 @@ impl Sandbox {
     }
 
     /// Runs a shell script that must succeed.
-    pub fn shell(&self, script: &str) {
+    pub(crate) fn shell(&self, script: &str) {
         let output = self.command("sh").args(["-ec", script]).output().expect("nsenter starts");
         assert!(output.status.success(), "{script}: {output:?}");
     }
 
     /// Makes this sandbox the router of `other`, on the subnet `10.77.SUBNET.0/24`.
-    pub fn connect(&self, other: &Self, subnet: usize) {
+    pub(crate) fn connect(&self, other: &Self, subnet: usize) {
         self.shell(&format!(
             "ip link add name to{subnet} type veth peer name eth0 netns {}
              ip address add 10.77.{subnet}.1/24 dev to{subnet}
@@ -103,7 +103,7 @@ impl Sandbox {
     }
 
     /// Replaces its address with another one of its subnet.
-    pub fn set_address(&self, address: &str) {
+    pub(crate) fn set_address(&self, address: &str) {
         let (subnet, _) = address.rsplit_once('.').expect("an IPv4 address");
         self.shell(&format!(
             "ip -4 address flush dev eth0
@@ -114,7 +114,7 @@ impl Sandbox {
     }
 
     /// Whether any process in it listens on a TCP port.
-    pub fn has_listener(&self) -> bool {
+    pub(crate) fn has_listener(&self) -> bool {
         ["tcp", "tcp6"].iter().any(|table| {
             let sockets = fs::read_to_string(format!("/proc/{}/net/{table}", self.holder.id()));
             sockets.unwrap_or_default().lines().any(|it| it.split_whitespace().nth(3) == Some("0A"))

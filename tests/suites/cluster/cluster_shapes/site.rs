@@ -19,7 +19,7 @@ use super::sandbox::{self, Sandbox};
 
 const FIXTURES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/fixtures/clusters");
 
-pub struct Node {
+pub(crate) struct Node {
     pub id: i64,
     pub host: String,
     /// `combined`, `controller` or `broker`.
@@ -58,7 +58,7 @@ fn first_label(host: &str) -> &str {
 }
 
 /// The nodes are killed when it is dropped, and a test that panics prints the ends of their logs.
-pub struct Site {
+pub(crate) struct Site {
     pub nodes: Vec<Node>,
     /// The host of the clients, which also routes between the nodes.
     clients: Sandbox,
@@ -67,7 +67,7 @@ pub struct Site {
 
 impl Site {
     /// The stopped nodes of a shape. No host resolves another's name yet.
-    pub fn new(shape: &str) -> Self {
+    pub(crate) fn new(shape: &str) -> Self {
         let folder = fresh_folder("shape");
         let (root, programs) = (folder.path(), folder.path().join("bin"));
         sandbox::install_programs(&programs);
@@ -91,24 +91,24 @@ impl Site {
     }
 
     /// The text of one of the shape's files.
-    pub fn file(&self, name: &str) -> String {
+    pub(crate) fn file(&self, name: &str) -> String {
         fs::read_to_string(self.clients.folder().join(name)).expect("a file of the shape")
     }
 
     /// Runs one of the shape's scripts on the clients' host, if the shape has it.
-    pub fn run_script(&self, name: &str) {
+    pub(crate) fn run_script(&self, name: &str) {
         if self.clients.folder().join(name).exists() {
             self.clients.shell(&format!("sh {name}"));
         }
     }
 
     /// Whether the settings hold IP addresses in place of names.
-    pub fn has_addresses_in_files(&self) -> bool {
+    pub(crate) fn has_addresses_in_files(&self) -> bool {
         self.file(&format!("{}.properties", self.nodes[0].role)).contains("<address of ")
     }
 
     /// Makes every host resolve every name to its current address, also with Kubernetes's suffix.
-    pub fn publish_names(&self) {
+    pub(crate) fn publish_names(&self) {
         let line = |it: &Node| format!("{} {1} {1}.cluster.local\n", it.address(), it.host);
         let lines: String = self.nodes.iter().map(line).collect();
         self.clients.set_hosts(&lines);
@@ -116,7 +116,7 @@ impl Site {
     }
 
     /// Gives a stopped node an address that it has never had.
-    pub fn move_node(&mut self, at: usize) {
+    pub(crate) fn move_node(&mut self, at: usize) {
         let node = &mut self.nodes[at];
         node.address.1 += 1;
         node.sandbox.set_address(&node.address());
@@ -124,7 +124,7 @@ impl Site {
     }
 
     /// Writes a node's settings, and starts the script that formats and runs it.
-    pub fn spawn(&mut self, at: usize) {
+    pub(crate) fn spawn(&mut self, at: usize) {
         let node = &self.nodes[at];
         let text = self.file(&format!("{}.properties", node.role));
         let text = text.replace("<id>", &node.id.to_string()).replace("<host>", &node.host);
@@ -145,18 +145,18 @@ impl Site {
         });
     }
 
-    pub fn wait_until_listening(&mut self) {
+    pub(crate) fn wait_until_listening(&mut self) {
         self.wait_for_all("all nodes listen", |node| node.sandbox.has_listener());
     }
 
-    pub fn wait_until_ready(&mut self) {
+    pub(crate) fn wait_until_ready(&mut self) {
         self.wait_for_all("all nodes are ready", |node| {
             node.log().matches(" ready on ").count() == node.runs
         });
     }
 
     /// Stops these nodes at once, with SIGTERM.
-    pub fn stop(&mut self, places: &[usize]) {
+    pub(crate) fn stop(&mut self, places: &[usize]) {
         let take = |at: &usize| self.nodes[*at].process.take().expect("the node runs");
         let processes: Vec<_> = places.iter().map(take).collect();
         assert!(processes.iter().all(|it| kernel::signal(it.id(), Signal::Terminate)));
@@ -167,7 +167,7 @@ impl Site {
     }
 
     /// What a command on the clients' host prints. It must succeed.
-    pub fn client(&self, line: &str, input: &str) -> String {
+    pub(crate) fn client(&self, line: &str, input: &str) -> String {
         let mut client = self.clients.command("env");
         client.args(line.split(' '));
         let output = command::finish(client, input);

@@ -3,7 +3,7 @@
 use std::{fs, path::Path};
 
 /// A page, with the text of its script in this folder.
-pub struct Page {
+pub(crate) struct Page {
     pub path: &'static str,
     pub script: String,
     /// Fenced and indented blocks, without their indentation.
@@ -12,14 +12,14 @@ pub struct Page {
     pub spans: Vec<String>,
 }
 
-pub struct Block {
+pub(crate) struct Block {
     language: String,
     pub text: String,
 }
 
 impl Block {
     /// Anything that is not recognized as settings, output or log lines counts as commands.
-    pub fn has_commands(&self) -> bool {
+    pub(crate) fn has_commands(&self) -> bool {
         let word = self.text.split_whitespace().next().unwrap_or_default();
         let is_setting = word.split_once('=').is_some_and(|(name, _)| name.contains('.'))
             || word == "KafkaServer";
@@ -32,7 +32,7 @@ impl Block {
 }
 
 impl Page {
-    pub fn read(path: &'static str) -> Self {
+    pub(crate) fn read(path: &'static str) -> Self {
         let tests = Path::new(env!("CARGO_MANIFEST_DIR"));
         // The script of a folder's README has the name of that folder.
         let name = path.trim_end_matches("/README.md").to_lowercase();
@@ -46,14 +46,14 @@ impl Page {
     }
 
     /// The first arguments of the script's calls of this function.
-    pub fn keys(&self, function: &str) -> Vec<&str> {
+    pub(crate) fn keys(&self, function: &str) -> Vec<&str> {
         let start = format!("{function} '");
         let calls = self.script.lines().filter_map(|line| line.strip_prefix(&start));
         calls.filter_map(|rest| rest.split('\'').next()).collect()
     }
 
     /// The words of each line or span that starts with `millrace`, up to any shell syntax.
-    pub fn millrace_commands(&self) -> Vec<Vec<String>> {
+    pub(crate) fn millrace_commands(&self) -> Vec<Vec<String>> {
         let blocks = self.blocks.iter().filter(|it| it.has_commands());
         let texts = blocks.map(|it| it.text.replace("\\\n", " ")).chain(self.spans.iter().cloned());
         let texts: Vec<_> = texts.collect();

@@ -41,7 +41,7 @@ const VERSIONS: [(ApiKey, i16); 8] = [
 ];
 
 #[derive(Clone, Default)]
-pub struct Log {
+pub(crate) struct Log {
     pub start: i64,
     /// The bytes of each batch, after the offset that follows it.
     pub batches: Vec<(i64, Vec<u8>)>,
@@ -52,22 +52,22 @@ pub struct Log {
 }
 
 impl Log {
-    pub fn of(batches: impl IntoIterator<Item = Vec<u8>>) -> Self {
+    pub(crate) fn of(batches: impl IntoIterator<Item = Vec<u8>>) -> Self {
         let mut log = Self::default();
         batches.into_iter().for_each(|batch| log.push(batch));
         log
     }
 
-    pub fn compacted(self, tombstone_ms: &'static str) -> Self {
+    pub(crate) fn compacted(self, tombstone_ms: &'static str) -> Self {
         let settings = vec![("cleanup.policy", "compact"), ("delete.retention.ms", tombstone_ms)];
         Self { settings, ..self }
     }
 
-    pub fn push(&mut self, batch: Vec<u8>) {
+    pub(crate) fn push(&mut self, batch: Vec<u8>) {
         self.batches.push((Header::from_prefix(&batch).expect("a batch").next_offset().0, batch));
     }
 
-    pub fn end(&self) -> i64 {
+    pub(crate) fn end(&self) -> i64 {
         self.batches.last().map_or(0, |it| it.0).max(self.start)
     }
 
@@ -94,7 +94,7 @@ impl Log {
 }
 
 #[derive(Default)]
-pub struct Script {
+pub(crate) struct Script {
     pub cluster_id: &'static str,
     pub logs: BTreeMap<String, Log>,
     /// The most bytes per partition and fetch, if the first batch is not larger.
@@ -104,13 +104,15 @@ pub struct Script {
 }
 
 #[derive(Clone)]
-pub struct Source {
+pub(crate) struct Source {
     address: SocketAddr,
     script: Arc<Mutex<Script>>,
 }
 
 /// A source with these logs, a target, and the mirror between them.
-pub fn start<N: ToString>(logs: impl IntoIterator<Item = (N, Log)>) -> (Source, Broker, Mirror) {
+pub(crate) fn start<N: ToString>(
+    logs: impl IntoIterator<Item = (N, Log)>,
+) -> (Source, Broker, Mirror) {
     let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
     let logs = logs.into_iter().map(|(name, log)| (name.to_string(), log)).collect();
     let script = Script { cluster_id: "first", logs, fetch_bytes: 1_000, ..Script::default() };
@@ -134,15 +136,15 @@ fn added<T: Default>(list: &mut Vec<T>) -> &mut T {
 }
 
 impl Source {
-    pub fn bootstrap(&self) -> String {
+    pub(crate) fn bootstrap(&self) -> String {
         self.address.to_string()
     }
 
-    pub fn script(&self) -> MutexGuard<'_, Script> {
+    pub(crate) fn script(&self) -> MutexGuard<'_, Script> {
         self.script.lock().expect("no panic")
     }
 
-    pub fn change(&self, topic: &str, change: impl FnOnce(&mut Log)) {
+    pub(crate) fn change(&self, topic: &str, change: impl FnOnce(&mut Log)) {
         change(self.script().logs.get_mut(topic).expect("a topic of the script"));
     }
 

@@ -11,7 +11,7 @@ use super::{
 };
 
 /// The flag that makes a command give up on a frozen source soon.
-pub fn impatient(broker: &Broker) -> String {
+pub(crate) fn impatient(broker: &Broker) -> String {
     let file = broker.data_dir().with_file_name("impatient.properties");
     let timeouts = ["request", "default.api", "socket.connection.setup"];
     fs::write(&file, timeouts.map(|it| format!("{it}.timeout.ms=300\n")).concat())

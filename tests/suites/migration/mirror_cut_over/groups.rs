@@ -96,7 +96,7 @@ fn groups_that_the_source_does_not_list_are_asked_for_by_name() {
 }
 
 /// A worker of `group` that has finished `count` jobs, and their values.
-pub fn work(
+pub(crate) fn work(
     side: &Side,
     (group, topic): (&str, &str),
     count: usize,

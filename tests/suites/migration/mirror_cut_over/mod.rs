@@ -3,13 +3,13 @@
 mod changes;
 mod exposure;
 mod forced;
-pub mod groups;
+pub(crate) mod groups;
 mod kafka;
 mod outages;
 mod planned;
 mod products;
 mod queues;
 mod secured;
-pub mod sides;
+pub(crate) mod sides;
 mod suspended;
 mod vendor;

@@ -16,47 +16,47 @@ use millrace_tests::{
     mirror::Process,
 };
 
-pub const TOPIC: &str = "orders";
+pub(crate) const TOPIC: &str = "orders";
 
 /// Small internal topics, which are created sooner.
-pub const SETTINGS: [(&str, &str); 3] = [
+pub(crate) const SETTINGS: [(&str, &str); 3] = [
     ("transaction.state.log.num.partitions", "1"),
     ("offsets.topic.num.partitions", "2"),
     ("group.initial.rebalance.delay.ms", "0"),
 ];
 
-pub fn options() -> Options {
+pub(crate) fn options() -> Options {
     SETTINGS.iter().fold(Options::default().with_shards(1), |all, it| all.with(it.0, it.1))
 }
 
 /// One cluster, by its address.
-pub struct Side(pub String);
+pub(crate) struct Side(pub String);
 
 impl Side {
-    pub fn admin(&self) -> Admin {
+    pub(crate) fn admin(&self) -> Admin {
         Admin::connect(ClientConfig::new(&self.0)).expect("a broker responds")
     }
 
     /// What a command printed that succeeded.
-    pub fn tool(&self, line: &str, input: &str) -> String {
+    pub(crate) fn tool(&self, line: &str, input: &str) -> String {
         let output = run(&Vec::from_iter(line.split_whitespace().chain(["-b", &self.0])), input);
         assert!(output.status.success(), "{line}: {output:?}");
         String::from_utf8(output.stdout).expect("text")
     }
 
-    pub fn create(&self, topic: &str, partitions: i32, settings: &[(&str, &str)]) {
+    pub(crate) fn create(&self, topic: &str, partitions: i32, settings: &[(&str, &str)]) {
         let configs = settings.iter().map(|it| (it.0.to_owned(), it.1.to_owned())).collect();
         let topic = NewTopic { partitions, configs, ..NewTopic::new(topic) };
         self.admin().create_topic(&topic, false).expect("a new topic");
     }
 
     /// Produces a record for each word.
-    pub fn produce(&self, values: &str) {
+    pub(crate) fn produce(&self, values: &str) {
         self.tool("produce --topic orders", &(values.replace(' ', "\n") + "\n"));
     }
 
     /// Produces a record for each word in a transaction, and leaves that open.
-    pub fn begin(&self, id: &str, values: &str) -> TransactionalProducer {
+    pub(crate) fn begin(&self, id: &str, values: &str) -> TransactionalProducer {
         let mut transactions = TransactionConfig::new(id);
         transactions.set_if_known("transaction.timeout.ms", "600000").expect("a setting");
         let mut producer =
@@ -72,13 +72,13 @@ impl Side {
         producer
     }
 
-    pub fn end(&self, end: End) -> i64 {
+    pub(crate) fn end(&self, end: End) -> i64 {
         let key = (Arc::from(TOPIC), 0);
         self.admin().partition_ends(&Partitions::from([key.clone()]), end).expect("a leader")[&key]
     }
 
     /// The committed records of partition 0 with their offsets, once no transaction is open.
-    pub fn records(&self) -> Vec<(i64, String)> {
+    pub(crate) fn records(&self) -> Vec<(i64, String)> {
         let (end, mut records) = (self.end(End::HighWatermark), Vec::new());
         eventually("the markers are written", || (self.end(End::Stable) >= end).then_some(()));
         let level = IsolationLevel::ReadCommitted;
@@ -90,35 +90,35 @@ impl Side {
         records
     }
 
-    pub fn values(&self) -> String {
+    pub(crate) fn values(&self) -> String {
         Vec::from_iter(self.records().into_iter().map(|it| it.1)).join(" ")
     }
 
-    pub fn commit(&self, group: &str, offset: i64) {
+    pub(crate) fn commit(&self, group: &str, offset: i64) {
         let committed = Committed { offset, leader_epoch: 0, metadata: "note".to_owned() };
         let failed =
             self.admin().alter_group_offsets(group, &[((TOPIC.into(), 0), committed)].into());
         assert_eq!(failed, Ok([].into()));
     }
 
-    pub fn committed(&self, group: &str) -> Committed {
+    pub(crate) fn committed(&self, group: &str) -> Committed {
         let mut offsets = self.admin().group_offsets(group).expect("a coordinator");
         offsets.remove(&(TOPIC.into(), 0)).expect("an offset")
     }
 
-    pub fn offset(&self, group: &str) -> Option<i64> {
+    pub(crate) fn offset(&self, group: &str) -> Option<i64> {
         let offsets = self.admin().group_offsets(group).expect("a coordinator");
         offsets.get(&(TOPIC.into(), 0)).map(|it| it.offset).filter(|it| *it >= 0)
     }
 
     /// A topic's setting, and whether it is the topic's own.
-    pub fn setting(&self, topic: &str, name: &str) -> (String, bool) {
+    pub(crate) fn setting(&self, topic: &str, name: &str) -> (String, bool) {
         let found = self.admin().describe_configs(&Resource::Topic(topic.into()), Some(&[name]));
         let entry = found.expect("a topic").remove(0);
         (entry.value.expect("a value"), entry.source == ConfigSource::DynamicTopicConfig)
     }
 
-    pub fn state(&self) -> Option<MirrorState> {
+    pub(crate) fn state(&self) -> Option<MirrorState> {
         self.admin()
             .describe_mirrors()
             .expect("Millrace")
@@ -128,19 +128,19 @@ impl Side {
     }
 }
 
-pub struct Sides {
+pub(crate) struct Sides {
     pub old: Side,
     pub new: Side,
 }
 
 impl Sides {
     /// Two single nodes. The first has the records a, b and c.
-    pub fn start() -> (Self, [Broker; 2]) {
+    pub(crate) fn start() -> (Self, [Broker; 2]) {
         let brokers = [(); 2].map(|()| Broker::start(options()));
         (Self::between(brokers[0].bootstrap(), brokers[1].bootstrap()), brokers)
     }
 
-    pub fn between(old: String, new: String) -> Self {
+    pub(crate) fn between(old: String, new: String) -> Self {
         let sides = Self { old: Side(old), new: Side(new) };
         sides.old.create(TOPIC, 1, &[]);
         sides.old.produce("a b c");
@@ -148,7 +148,7 @@ impl Sides {
     }
 
     /// A command with this planted bug, or with none if it is empty.
-    pub fn command(&self, line: &str, bug: &str) -> Command {
+    pub(crate) fn command(&self, line: &str, bug: &str) -> Command {
         let mut command = millrace(if bug.is_empty() { binary() } else { own_binary() });
         command.env("MILLRACE_PLANTED_BUG", bug);
         command.arg("mirror").args(line.split_whitespace());
@@ -156,17 +156,22 @@ impl Sides {
         command
     }
 
-    pub fn spawn(&self, line: &str) -> Process {
+    pub(crate) fn spawn(&self, line: &str) -> Process {
         Process::spawn(&mut self.command(line, ""))
     }
 
     /// Starts a cut-over that waits behind its fence for a transaction with `value`.
-    pub fn hold_cut_over(&self, value: &str) -> (Process, TransactionalProducer) {
+    pub(crate) fn hold_cut_over(&self, value: &str) -> (Process, TransactionalProducer) {
         self.hold("cut-over --yes", &self.old, value)
     }
 
     /// Starts a command that fences `side`, and then waits for a transaction with `value`.
-    pub fn hold(&self, line: &str, side: &Side, value: &str) -> (Process, TransactionalProducer) {
+    pub(crate) fn hold(
+        &self,
+        line: &str,
+        side: &Side,
+        value: &str,
+    ) -> (Process, TransactionalProducer) {
         // Step 1 waits only for the transactions that are open when it first looks.
         let (mut earlier, mut process) = (side.begin("gate", "aborted"), self.spawn(line));
         process.wait_for("waiting for open transactions");
@@ -182,17 +187,17 @@ impl Sides {
     }
 
     /// Runs a command up to `place`, and kills it there. This needs a debug binary.
-    pub fn kill_at(&self, place: &str, line: &str) {
+    pub(crate) fn kill_at(&self, place: &str, line: &str) {
         let hold = format!("hold-at-{place}");
         Process::spawn(&mut self.command(line, &hold)).wait_for("held");
     }
 
-    pub fn done(&self, line: &str) -> String {
+    pub(crate) fn done(&self, line: &str) -> String {
         self.exits(0, line)
     }
 
     /// Both outputs of a command that ends with this exit code.
-    pub fn exits(&self, code: i32, line: &str) -> String {
+    pub(crate) fn exits(&self, code: i32, line: &str) -> String {
         let mut process = self.spawn(line);
         assert_eq!(process.wait().code(), Some(code), "{line}");
         process.log()
@@ -200,7 +205,7 @@ impl Sides {
 }
 
 #[track_caller]
-pub fn assert_has(text: &str, parts: &[&str]) {
+pub(crate) fn assert_has(text: &str, parts: &[&str]) {
     for part in parts {
         assert!(text.contains(part), "'{part}' is missing from:\n{text}");
     }

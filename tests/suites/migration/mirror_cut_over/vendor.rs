@@ -24,7 +24,7 @@ use millrace_tests::broker::{Broker, Options};
 use super::sides::{Sides, options};
 
 #[derive(Clone, Default)]
-pub struct Rules {
+pub(crate) struct Rules {
     /// The settings of this topic cannot be changed, as with Redpanda's `_schemas`.
     pub protected: Option<&'static str>,
     /// The same, but a validation passes.
@@ -45,20 +45,20 @@ pub struct Rules {
     pub settings: Vec<(&'static str, &'static str)>,
 }
 
-pub struct Vendor {
+pub(crate) struct Vendor {
     rules: Arc<Mutex<Rules>>,
     _broker: Broker,
 }
 
 impl Vendor {
     /// A source with these rules, and a single node as the target.
-    pub fn start(rules: Rules) -> (Sides, Self, Broker) {
+    pub(crate) fn start(rules: Rules) -> (Sides, Self, Broker) {
         let target = Broker::start(options().with("log.cleaner.backoff.ms", "50"));
         let (sides, vendor) = Self::before(rules, target.bootstrap());
         (sides, vendor, target)
     }
 
-    pub fn before(rules: Rules, target: String) -> (Sides, Self) {
+    pub(crate) fn before(rules: Rules, target: String) -> (Sides, Self) {
         let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
         let address = listener.local_addr().expect("bound");
         let broker = Broker::start(Options { advertised_port: Some(address.port()), ..options() });
@@ -73,7 +73,7 @@ impl Vendor {
         (Sides::between(address.to_string(), target), Self { rules, _broker: broker })
     }
 
-    pub fn rules(&self) -> MutexGuard<'_, Rules> {
+    pub(crate) fn rules(&self) -> MutexGuard<'_, Rules> {
         self.rules.lock().expect("no panic")
     }
 }
@@ -93,14 +93,14 @@ fn relay(mut client: TcpStream, upstream: SocketAddr, rules: &Mutex<Rules>) -> i
     }
 }
 
-pub fn read_frame(socket: &mut TcpStream) -> io::Result<Vec<u8>> {
+pub(crate) fn read_frame(socket: &mut TcpStream) -> io::Result<Vec<u8>> {
     let mut length = [0; 4];
     socket.read_exact(&mut length)?;
     let mut frame = vec![0; u32::from_be_bytes(length) as usize];
     socket.read_exact(&mut frame).map(|()| frame)
 }
 
-pub fn framed(body: &[u8]) -> Vec<u8> {
+pub(crate) fn framed(body: &[u8]) -> Vec<u8> {
     [&u32::try_from(body.len()).expect("a small frame").to_be_bytes(), body].concat()
 }
 

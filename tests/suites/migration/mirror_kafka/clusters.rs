@@ -12,7 +12,7 @@ use millrace_tests::{
 };
 
 /// The replicas of three partitions, so that each node leads one.
-pub const SPREAD: &[&[i32]] = &[&[1, 2, 3], &[2, 3, 1], &[3, 1, 2]];
+pub(crate) const SPREAD: &[&[i32]] = &[&[1, 2, 3], &[2, 3, 1], &[3, 1, 2]];
 
 const OLD_VERSION: &str = "3.9.2";
 
@@ -51,19 +51,19 @@ fn configure(nodes: usize, more: &[(&str, &str)]) -> Cluster {
 }
 
 /// Starts all nodes, and waits until they know each other.
-pub fn started(mut cluster: Cluster) -> Cluster {
+pub(crate) fn started(mut cluster: Cluster) -> Cluster {
     cluster.start_all();
     cluster.wait_for_brokers();
     cluster
 }
 
 /// Stopped nodes of Millrace.
-pub fn millrace(nodes: usize) -> Cluster {
+pub(crate) fn millrace(nodes: usize) -> Cluster {
     configure(nodes, &[])
 }
 
 /// The same with the built-in replication factor and minimum.
-pub fn with_defaults(nodes: usize) -> Cluster {
+pub(crate) fn with_defaults(nodes: usize) -> Cluster {
     let mut cluster = millrace(nodes);
     for node in cluster.nodes() {
         node.unset("default.replication.factor");
@@ -73,7 +73,7 @@ pub fn with_defaults(nodes: usize) -> Cluster {
 }
 
 /// Stopped, formatted nodes of Kafka 4.4.
-pub fn kafka(nodes: usize) -> Cluster {
+pub(crate) fn kafka(nodes: usize) -> Cluster {
     let mut cluster = configure(nodes, &KAFKA_SETTINGS);
     for node in cluster.nodes() {
         node.run_kafka(java_arguments(&jars(), "kafka.Kafka"));
@@ -90,14 +90,14 @@ pub fn kafka(nodes: usize) -> Cluster {
 
 /// Three stopped brokers of Kafka 3.9, and their running ZooKeeper. Only with ZooKeeper and an
 /// inter-broker protocol below 3.0 does Kafka write the message formats v0 and v1.
-pub fn old_kafka() -> (Cluster, Process) {
+pub(crate) fn old_kafka() -> (Cluster, Process) {
     let (mut cluster, zookeeper) = zookeeper_kafka(OLD_VERSION, 3);
     cluster.nodes().iter_mut().for_each(|it| it.set("inter.broker.protocol.version", "2.8"));
     (cluster, zookeeper)
 }
 
 /// Stopped brokers of a release before 4.0, and their running ZooKeeper.
-pub fn zookeeper_kafka(version: &str, nodes: usize) -> (Cluster, Process) {
+pub(crate) fn zookeeper_kafka(version: &str, nodes: usize) -> (Cluster, Process) {
     let (jars, port) = (old_jars(version), free_port().to_string());
     let mut cluster = configure(nodes, &KAFKA_SETTINGS);
     for node in cluster.nodes() {
@@ -125,7 +125,7 @@ pub fn zookeeper_kafka(version: &str, nodes: usize) -> (Cluster, Process) {
 }
 
 /// One of the tools of Kafka 4.4.
-pub fn tool(class: &str) -> Command {
+pub(crate) fn tool(class: &str) -> Command {
     let mut java = Command::new("java");
     java.args(java_arguments(&jars(), class));
     java

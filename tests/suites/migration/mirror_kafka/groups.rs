@@ -12,13 +12,13 @@ use rdkafka::consumer::{BaseConsumer, CommitMode, Consumer};
 use super::clusters::tool;
 
 #[derive(Clone, Copy, Debug)]
-pub enum Client {
+pub(crate) enum Client {
     Java,
     Librdkafka,
 }
 
 /// A `read_committed` group, and all that its members have read.
-pub struct Group {
+pub(crate) struct Group {
     id: String,
     client: Client,
     protocol: &'static str,
@@ -29,7 +29,7 @@ pub struct Group {
 
 impl Group {
     /// One group for each group protocol.
-    pub fn both(client: Client, topic: &str) -> [Self; 2] {
+    pub(crate) fn both(client: Client, topic: &str) -> [Self; 2] {
         ["classic", "consumer"].map(|protocol| {
             let id = format!("{topic}-{client:?}-{protocol}");
             Self { id, client, protocol, topic: topic.to_owned(), read: Vec::new() }
@@ -37,7 +37,7 @@ impl Group {
     }
 
     /// A member joins, reads `count` records, commits and leaves.
-    pub fn read(&mut self, bootstrap: &str, count: usize) {
+    pub(crate) fn read(&mut self, bootstrap: &str, count: usize) {
         let wanted = self.read.len() + count;
         match self.client {
             Client::Java => self.read_with_java(bootstrap, count),
@@ -47,7 +47,7 @@ impl Group {
     }
 
     /// Reads the rest. The group must then have read each of `all` once, in order.
-    pub fn finish(mut self, bootstrap: &str, all: &[Record]) {
+    pub(crate) fn finish(mut self, bootstrap: &str, all: &[Record]) {
         self.read(bootstrap, all.len() - self.read.len());
         self.read.sort_by_key(|it| it.0);
         assert_same(&self.id, &self.read, &all.iter().map(identity).collect::<Vec<_>>());
@@ -80,7 +80,12 @@ impl Group {
 }
 
 /// The lines that Kafka's console consumer prints for `count` committed records.
-pub fn console_consumer(bootstrap: &str, topic: &str, count: usize, flags: &[&str]) -> Vec<String> {
+pub(crate) fn console_consumer(
+    bootstrap: &str,
+    topic: &str,
+    count: usize,
+    flags: &[&str],
+) -> Vec<String> {
     let mut java = tool("org.apache.kafka.tools.consumer.ConsoleConsumer");
     java.args(["--bootstrap-server", bootstrap, "--topic", topic, "--from-beginning"]);
     java.args(["--isolation-level", "read_committed", "--max-messages", &count.to_string()]);

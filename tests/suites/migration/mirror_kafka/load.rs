@@ -19,10 +19,10 @@ use rdkafka::{
 };
 
 /// The partitions of every topic that is written here.
-pub const PARTITIONS: i32 = 3;
+pub(crate) const PARTITIONS: i32 = 3;
 
 /// A producer whose keys repeat, so that compaction has work.
-pub struct Writer {
+pub(crate) struct Writer {
     producer: ThreadedProducer<DefaultProducerContext>,
     random: Random,
     has_headers: bool,
@@ -30,15 +30,15 @@ pub struct Writer {
 
 impl Writer {
     /// A producer without idempotence or headers, which the old message formats lack.
-    pub fn plain(bootstrap: &str, codec: &str, seed: u64) -> Self {
+    pub(crate) fn plain(bootstrap: &str, codec: &str, seed: u64) -> Self {
         Self { has_headers: false, ..Self::new(bootstrap, codec, ("acks", "all"), seed) }
     }
 
-    pub fn idempotent(bootstrap: &str, codec: &str, seed: u64) -> Self {
+    pub(crate) fn idempotent(bootstrap: &str, codec: &str, seed: u64) -> Self {
         Self::new(bootstrap, codec, ("enable.idempotence", "true"), seed)
     }
 
-    pub fn transactional(bootstrap: &str, id: &str, seed: u64) -> Self {
+    pub(crate) fn transactional(bootstrap: &str, id: &str, seed: u64) -> Self {
         let writer = Self::new(bootstrap, "lz4", ("transactional.id", id), seed);
         writer.producer.init_transactions(TIMEOUT).expect("a producer ID");
         writer
@@ -52,7 +52,7 @@ impl Writer {
     }
 
     /// Writes `count` records to each partition. One in eight is a tombstone.
-    pub fn write(&mut self, topics: &[&str], count: u64) -> KafkaResult<()> {
+    pub(crate) fn write(&mut self, topics: &[&str], count: u64) -> KafkaResult<()> {
         for topic in topics {
             for partition in (0..count).flat_map(|_| 0..PARTITIONS) {
                 // Some keys are rare, so that compaction leaves records between its gaps.
@@ -71,7 +71,12 @@ impl Writer {
     }
 
     /// The same in a transaction.
-    pub fn transact(&mut self, topics: &[&str], count: u64, commits: bool) -> KafkaResult<()> {
+    pub(crate) fn transact(
+        &mut self,
+        topics: &[&str],
+        count: u64,
+        commits: bool,
+    ) -> KafkaResult<()> {
         self.producer.begin_transaction()?;
         self.write(topics, count)?;
         match commits {
@@ -83,14 +88,14 @@ impl Writer {
 
 /// Threads that write until they are stopped.
 #[derive(Default)]
-pub struct Load {
+pub(crate) struct Load {
     must_stop: Arc<AtomicBool>,
     threads: Vec<JoinHandle<()>>,
 }
 
 impl Load {
     /// Keeps writing batches of varying sizes.
-    pub fn add(&mut self, mut writer: Writer, topics: &'static [&str]) {
+    pub(crate) fn add(&mut self, mut writer: Writer, topics: &'static [&str]) {
         self.repeat(move || {
             let count = writer.random.between(1, 6);
             writer.write(topics, count).expect("queued");
@@ -98,7 +103,7 @@ impl Load {
     }
 
     /// Keeps writing transactions, and aborts a third. After an error, a new producer takes over.
-    pub fn add_transactions(&mut self, bootstrap: &str, seed: u64, topics: &'static [&str]) {
+    pub(crate) fn add_transactions(&mut self, bootstrap: &str, seed: u64, topics: &'static [&str]) {
         let (bootstrap, id) = (bootstrap.to_owned(), format!("load-{seed}"));
         let mut writer = Writer::transactional(&bootstrap, &id, seed);
         self.repeat(move || {
@@ -119,7 +124,7 @@ impl Load {
         }));
     }
 
-    pub fn stop(mut self) {
+    pub(crate) fn stop(mut self) {
         self.must_stop.store(true, Ordering::Release);
         self.threads.drain(..).for_each(|it| it.join().expect("the producer ends"));
     }

@@ -22,7 +22,7 @@ use crate::{
 const PREVIEWED: usize = 3;
 
 #[derive(Debug, Args)]
-pub struct Endpoints {
+pub(crate) struct Endpoints {
     /// URL of the schema registry, for --schema and for replies that have one [default:
     /// schema.registry.url of --command-config, or for localhost:9092 http://localhost:8081]
     #[arg(long, value_name = "URL")]
@@ -34,7 +34,7 @@ pub struct Endpoints {
 
 impl Endpoints {
     /// The registry, if the load may need one. It is not contacted yet.
-    pub fn schemas(
+    pub(crate) fn schemas(
         &self,
         load: &Scenario,
         lineup: &Lineup,
@@ -56,12 +56,12 @@ impl Endpoints {
         }
     }
 
-    pub fn has_listener(&self) -> bool {
+    pub(crate) fn has_listener(&self) -> bool {
         self.metrics_listener.is_some()
     }
 
     /// Starts the metrics listener, if there is one. Without a host it listens on all addresses.
-    pub fn listen(&self) -> Outcome<Option<(MetricsPage, Arc<LiveFigures>)>> {
+    pub(crate) fn listen(&self) -> Outcome<Option<(MetricsPage, Arc<LiveFigures>)>> {
         let Some(given) = &self.metrics_listener else { return Ok(None) };
         let address =
             if given.starts_with(':') { format!("0.0.0.0{given}") } else { given.clone() };
@@ -76,7 +76,7 @@ impl Endpoints {
 }
 
 /// Prints the first records of `load`, if it has templates.
-pub fn preview(load: &Scenario, samples: &mut Samples) -> Outcome {
+pub(crate) fn preview(load: &Scenario, samples: &mut Samples) -> Outcome {
     let mut output = Output::new();
     samples.preview(load, PREVIEWED)?.iter().try_for_each(|line| output.line(line))?;
     output.flush()

@@ -20,7 +20,7 @@ use crate::{
 
 /// An earlier result.
 #[derive(Debug, Args)]
-pub struct Replay {
+pub(crate) struct Replay {
     /// result.json of a run, sweep or knee search, or its directory
     #[arg(value_name = "FILE")]
     result: PathBuf,
@@ -30,7 +30,7 @@ pub struct Replay {
 
 impl Replay {
     /// Measures as the manifest says, where flags say nothing else.
-    pub fn run(mut self) -> Outcome {
+    pub(crate) fn run(mut self) -> Outcome {
         let RunResult { manifest, advice, targets: points, .. } = self.read()?;
         let Manifest { scenario_toml, lineup, goal, .. } = manifest;
         let (earlier, out) = (self.result.canonicalize().ok(), self.setup.out.canonicalize().ok());

@@ -30,7 +30,7 @@ const RESTORE_VOTERS: &str = "Start the controllers that are down, and check the
 
 /// Something that makes the cluster unhealthy.
 #[derive(Debug)]
-pub struct Problem {
+pub(crate) struct Problem {
     /// A name for programs, which does not change.
     pub kind: &'static str,
     pub message: String,
@@ -42,13 +42,13 @@ pub struct Problem {
 
 /// The problems, causes first, and what is worth knowing but no problem.
 #[derive(Debug, Default)]
-pub struct Diagnosis {
+pub(crate) struct Diagnosis {
     problems: Vec<Problem>,
     notes: Vec<String>,
 }
 
 impl Diagnosis {
-    pub fn of(survey: &Survey) -> Self {
+    pub(crate) fn of(survey: &Survey) -> Self {
         let mut diagnosis = Self::default();
         match &survey.quorum {
             Some(Ok(quorum)) => diagnosis.check_quorum(quorum),
@@ -85,7 +85,7 @@ impl Diagnosis {
         diagnosis
     }
 
-    pub fn of_unreachable(error: &ClientError) -> Self {
+    pub(crate) fn of_unreachable(error: &ClientError) -> Self {
         let mut diagnosis = Self::default();
         let advice = "Check the address and the network, and that the brokers run. A starting \
                       node responds only once it has a quorum, and logs what it waits for. Pass \
@@ -94,11 +94,11 @@ impl Diagnosis {
         diagnosis
     }
 
-    pub fn problems(&self) -> &[Problem] {
+    pub(crate) fn problems(&self) -> &[Problem] {
         &self.problems
     }
 
-    pub fn notes(&self) -> &[String] {
+    pub(crate) fn notes(&self) -> &[String] {
         &self.notes
     }
 
@@ -398,7 +398,7 @@ const OF_PARTITIONS: [(&str, &str, &str); 5] = [
 ];
 
 /// `broker 1` or `brokers 1,2`.
-pub fn named(noun: &str, ids: &BTreeSet<i32>) -> String {
+pub(crate) fn named(noun: &str, ids: &BTreeSet<i32>) -> String {
     format!("{noun}{} {}", if ids.len() == 1 { "" } else { "s" }, list(ids))
 }
 

@@ -11,7 +11,7 @@ use super::{
 use crate::cluster::layout::{Partition, counted, some_names};
 
 /// One problem for each kind of fault.
-pub fn problems(survey: &Survey) -> impl Iterator<Item = Problem> {
+pub(crate) fn problems(survey: &Survey) -> impl Iterator<Item = Problem> {
     let mut found = BTreeMap::<_, (BTreeSet<i32>, BTreeSet<Partition>)>::new();
     for (id, disks) in &survey.brokers {
         for (topic, index, fault) in disks.iter().flat_map(|it| &it.faults) {

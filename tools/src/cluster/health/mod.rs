@@ -40,7 +40,7 @@ const PAUSE: Duration = Duration::from_secs(1);
 #[command(mut_arg("timeout_ms", |arg| arg.help(
     "How long a node may take for a response, in ms or with a unit [default: 5000]"
 )))]
-pub struct Health {
+pub(crate) struct Health {
     #[command(flatten)]
     administration: Administration,
     /// Check again until the cluster is healthy, for at most this time, such as 90s [default
@@ -62,7 +62,7 @@ fn duration(text: &str) -> Result<Duration, String> {
 }
 
 impl Health {
-    pub fn run(self) -> Outcome {
+    pub(crate) fn run(self) -> Outcome {
         let (config, security) = self.administration.config()?;
         let timeout_ms = self.administration.timeout_ms().unwrap_or(RESPONSE_TIMEOUT_MS);
         let (survey, diagnosis) = self.check(&Surveyor::new(config, security, timeout_ms))?;

@@ -14,7 +14,7 @@ fn used_percent(dir: &LogDir) -> Option<i128> {
 }
 
 /// A note for each such disk that a move would relieve.
-pub fn notes(broker: i32, dirs: &[LogDir]) -> Vec<String> {
+pub(crate) fn notes(broker: i32, dirs: &[LogDir]) -> Vec<String> {
     let used = || dirs.iter().filter_map(|it| Some((used_percent(it)?, &it.path)));
     let Some((least, emptiest)) = used().min() else { return Vec::new() };
     let filling: Vec<_> =

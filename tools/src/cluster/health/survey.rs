@@ -27,7 +27,7 @@ const PARALLEL_MAX: usize = 64;
 const TOPICS_READ_MAX: usize = 200;
 
 /// What a broker has said about its log directories, its bucket, its queues and its limits.
-pub struct Disks {
+pub(crate) struct Disks {
     /// The nodes whose clocks differ from its time, and by how many milliseconds.
     pub clocks: Vec<(i32, i64)>,
     pub settings: Vec<ConfigEntry>,
@@ -41,7 +41,7 @@ pub struct Disks {
 }
 
 /// What the cluster has said at one moment.
-pub struct Survey {
+pub(crate) struct Survey {
     pub layout: Layout,
     /// `None` if the cluster has no such API, as with ZooKeeper.
     pub quorum: Option<Result<Quorum>>,
@@ -56,14 +56,14 @@ pub struct Survey {
 
 /// Takes surveys of one cluster.
 #[derive(Clone)]
-pub struct Surveyor {
+pub(crate) struct Surveyor {
     config: ClientConfig,
     security: ClientSecurity,
 }
 
 impl Surveyor {
     /// A node counts as silent if it takes over `timeout_ms` for a response.
-    pub fn new(mut config: ClientConfig, security: ClientSecurity, timeout_ms: u64) -> Self {
+    pub(crate) fn new(mut config: ClientConfig, security: ClientSecurity, timeout_ms: u64) -> Self {
         (config.request_timeout_ms, config.connection_setup_timeout_ms) = (timeout_ms, timeout_ms);
         // Kafka names a random broker for admin requests, so there must be time for a second one.
         config.default_api_timeout_ms = timeout_ms.saturating_mul(2);
@@ -71,7 +71,7 @@ impl Surveyor {
     }
 
     /// Fails if no broker describes the cluster, or if a login or a permission is missing.
-    pub fn survey(&self) -> Result<Survey> {
+    pub(crate) fn survey(&self) -> Result<Survey> {
         let mut admin = self.connect_to_any()?;
         let (cluster, mut gaps) = (admin.describe_cluster()?, Vec::new());
         let fenced = if_supported(admin.fenced_brokers()).transpose()?.unwrap_or_default();
@@ -156,7 +156,7 @@ fn disks(admin: &mut Admin, id: i32) -> Result<Disks> {
 }
 
 /// A cluster that does not describe its quorum is taken to have a controller.
-pub fn has_controller(quorum: Option<&Result<Quorum>>) -> bool {
+pub(crate) fn has_controller(quorum: Option<&Result<Quorum>>) -> bool {
     quorum.is_none_or(|it| it.as_ref().is_ok_and(|it| it.leader_id >= 0))
 }
 

@@ -24,14 +24,14 @@ use crate::failure::{Failure, Outcome};
 
 /// Return topics to the source (--from), with the records and group offsets since their cut-over
 #[derive(Debug, Args)]
-pub struct Back {
+pub(crate) struct Back {
     #[command(flatten)]
     flags: MoveFlags,
 }
 
 impl Back {
     /// Runs the command.
-    pub fn run(self) -> Outcome {
+    pub(crate) fn run(self) -> Outcome {
         let (sides, selection) = (self.flags.sides.sides()?, self.flags.topics.selection()?);
         let mut pair = Pair::connect(&sides, "--from is the cluster to return to")?;
         let Pair { source, target, source_id } = &mut pair;

@@ -49,7 +49,11 @@ const AFTER: &str = "message.timestamp.after.max.ms";
 
 /// Fails if the return cannot work. Returns a line for each way in which Kafka will differ.
 /// Earlier attempts may have sent records of the topics that have `begun`.
-pub fn examine(executor: &mut Executor, millrace: &Side, begun: &Topics) -> Outcome<Vec<String>> {
+pub(crate) fn examine(
+    executor: &mut Executor,
+    millrace: &Side,
+    begun: &Topics,
+) -> Outcome<Vec<String>> {
     let queries = [
         Copies,
         Originals,

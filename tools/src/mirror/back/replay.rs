@@ -27,7 +27,7 @@ const SEQUENCES: i64 = 1 << 31;
 
 /// What is to be sent of one partition.
 #[derive(Debug)]
-pub struct Replay<'a> {
+pub(crate) struct Replay<'a> {
     pub partition: (&'a Arc<str>, i32),
     /// The offset up to which both logs are the same.
     pub cut: i64,
@@ -41,7 +41,7 @@ pub struct Replay<'a> {
 
 /// The result of a replay.
 #[derive(Debug)]
-pub struct Replayed {
+pub(crate) struct Replayed {
     /// The records that Kafka has received, in this and in earlier attempts.
     pub records: i64,
     /// The offsets after the cut that other producers have written on Kafka.
@@ -83,7 +83,7 @@ impl Placement {
 
 impl Replay<'_> {
     /// Sends what Kafka lacks, and translates `offsets`.
-    pub fn run(
+    pub(crate) fn run(
         &self,
         millrace: &mut Admin,
         kafka: &mut Admin,

@@ -62,7 +62,7 @@ fn key(topic: &MirroredTopic) -> String {
 }
 
 /// Returns `topics`, which are those of the target.
-pub fn run(mut pair: Pair, sides: &Sides, topics: &Topics, flags: &MoveFlags) -> Outcome {
+pub(crate) fn run(mut pair: Pair, sides: &Sides, topics: &Topics, flags: &MoveFlags) -> Outcome {
     let notes = pair.notes()?;
     topics.only(|_, it| notes.get(&key(it)) == Some(DONE)).show("Already returned");
     let topics = topics.only(|_, it| notes.get(&key(it)) != Some(DONE));

@@ -29,7 +29,7 @@ use crate::{
 const ADVICE: &str = "--to is the cluster to return from";
 
 /// Those of the target's `mirrored` topics that have returned to `source`, and are copies again.
-pub fn standby(source: &mut Admin, mirrored: &Topics) -> Outcome<Topics> {
+pub(crate) fn standby(source: &mut Admin, mirrored: &Topics) -> Outcome<Topics> {
     let returned = Topics::describe(source, |name, it| {
         let origin = it.mirror.source.as_ref().map(|it| it.topic_id);
         it.mirror.state == MirrorState::Open
@@ -39,7 +39,7 @@ pub fn standby(source: &mut Admin, mirrored: &Topics) -> Outcome<Topics> {
 }
 
 /// Returns `topics`, which are those of `sides.target`.
-pub fn run(sides: &Sides, topics: &Topics, flags: &MoveFlags) -> Outcome {
+pub(crate) fn run(sides: &Sides, topics: &Topics, flags: &MoveFlags) -> Outcome {
     let sides = sides.swapped();
     let mut pair = Pair::connect(&sides, ADVICE)?;
     let Pair { source: new, target: old, source_id: new_id } = &mut pair;

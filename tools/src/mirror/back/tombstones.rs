@@ -19,7 +19,7 @@ const KEYS_MAX: usize = 1 << 22;
 
 /// Sends a tombstone for each key that had a value at the `cut` and that Millrace's log, which
 /// spans `offsets`, no longer has. Returns their number. A second call finds these and sends none.
-pub fn send(
+pub(crate) fn send(
     (millrace, kafka): (&mut Admin, &mut Admin),
     (topic, index): &Key,
     (offsets, cut): (&Range<i64>, i64),

@@ -12,7 +12,7 @@ use millrace_net::client::{
     error::{ClientError, Kind, Result},
     mirror::{Chunk, Connection, Leader},
 };
-pub use records::{Digest, Observer, key_hash};
+pub(crate) use records::{Digest, Observer, key_hash};
 
 use super::{batches::Batches, budget::Budget};
 
@@ -27,7 +27,7 @@ const SIDES: [&str; 2] = ["source", "target"];
 
 /// Why work on a partition cannot go on.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Obstacle {
+pub(crate) enum Obstacle {
     /// The two sides differ, or one is corrupt.
     Difference(String),
     /// A request failed, and may succeed later.
@@ -36,19 +36,19 @@ pub enum Obstacle {
 
 impl Obstacle {
     /// A state that is expected to pass.
-    pub fn retriable(text: impl Into<String>) -> Self {
+    pub(crate) fn retriable(text: impl Into<String>) -> Self {
         Self::Error(ClientError::new(Kind::Unreachable, text))
     }
 
     /// An error from `side`.
-    pub fn at(side: &'static str) -> impl Fn(ClientError) -> Self {
+    pub(crate) fn at(side: &'static str) -> impl Fn(ClientError) -> Self {
         move |error| Self::Error(error.during(side))
     }
 }
 
 /// The comparison of one partition. It skips offsets that either side has deleted.
 #[derive(Clone, Debug)]
-pub struct Comparison {
+pub(crate) struct Comparison {
     left: Range<i64>,
     is_compacted: bool,
     fetch_bytes: usize,
@@ -59,7 +59,7 @@ pub struct Comparison {
 
 /// What a comparison has learned.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Findings {
+pub(crate) struct Findings {
     /// Whether compaction has left a record on only one side.
     pub is_uneven: bool,
     /// The source's leader epoch of the batch with which the range ends.
@@ -69,10 +69,10 @@ pub struct Findings {
 }
 
 /// A comparison with the partition's leaders on the source and on the target.
-pub type Job<'a> = ([Leader; 2], &'a mut Comparison);
+pub(crate) type Job<'a> = ([Leader; 2], &'a mut Comparison);
 
 impl Comparison {
-    pub fn new(offsets: Range<i64>, is_compacted: bool) -> Self {
+    pub(crate) fn new(offsets: Range<i64>, is_compacted: bool) -> Self {
         let (empty_fetches, obstacle, findings) = Default::default();
         Self {
             left: offsets,
@@ -85,16 +85,16 @@ impl Comparison {
     }
 
     /// The first offset that has not been compared.
-    pub fn position(&self) -> i64 {
+    pub(crate) fn position(&self) -> i64 {
         self.left.start
     }
 
-    pub fn is_pending(&self) -> bool {
+    pub(crate) fn is_pending(&self) -> bool {
         !self.left.is_empty() && self.obstacle.is_none()
     }
 
     /// The result so far. After an error, the comparison can be run again.
-    pub fn take_result(&mut self) -> std::result::Result<Findings, Obstacle> {
+    pub(crate) fn take_result(&mut self) -> std::result::Result<Findings, Obstacle> {
         self.empty_fetches = 0;
         self.obstacle.take().map_or(Ok(self.findings), Err)
     }
@@ -159,7 +159,7 @@ impl Comparison {
 }
 
 /// Runs comparisons over two connections that have no request in flight.
-pub struct Comparer<'a> {
+pub(crate) struct Comparer<'a> {
     /// To the source and to the target.
     pub connections: [&'a mut Connection; 2],
     pub budget: &'a Budget,
@@ -168,7 +168,11 @@ pub struct Comparer<'a> {
 
 impl Comparer<'_> {
     /// Runs `jobs`, which are sorted by topic, until none is pending.
-    pub fn run(&mut self, jobs: &mut [Job<'_>], observer: &mut Option<Observer<'_>>) -> Result<()> {
+    pub(crate) fn run(
+        &mut self,
+        jobs: &mut [Job<'_>],
+        observer: &mut Option<Observer<'_>>,
+    ) -> Result<()> {
         loop {
             let (mut round, mut bytes) = (Vec::new(), 0);
             for job in jobs.iter_mut().filter(|job| job.1.is_pending()) {

@@ -22,13 +22,13 @@ use crate::mirror::{
 static HASHER: LazyLock<RandomState> = LazyLock::new(RandomState::new);
 
 /// The hash that stands for a record's key in this process.
-pub fn key_hash(key: &[u8]) -> u64 {
+pub(crate) fn key_hash(key: &[u8]) -> u64 {
     HASHER.hash_one(key)
 }
 
 /// What is compared of a record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Digest {
+pub(crate) struct Digest {
     pub offset: i64,
     /// `None` for a marker, and for a record without a key.
     pub key: Option<u64>,
@@ -52,7 +52,7 @@ impl Digest {
 }
 
 /// Gets each record of a compacted topic, and whether both sides have it.
-pub type Observer<'a> = &'a mut dyn FnMut(&Digest, bool);
+pub(crate) type Observer<'a> = &'a mut dyn FnMut(&Digest, bool);
 
 /// One side's records within a range. It decodes one batch at a time.
 struct Reader<'a> {
@@ -105,7 +105,7 @@ impl<'a> Reader<'a> {
 
 /// Compares the records at `offsets`, which both sides' batches must span. Returns the first
 /// difference, or else whether only one side has some record, which compaction explains.
-pub fn compare(
+pub(crate) fn compare(
     [source, target]: [&Batches; 2],
     offsets: Range<i64>,
     is_compacted: bool,

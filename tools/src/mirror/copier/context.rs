@@ -22,7 +22,7 @@ use crate::{
 };
 
 #[derive(Debug)]
-pub struct Context {
+pub(crate) struct Context {
     pub sides: Sides,
     /// The source's cluster ID when the copier started.
     pub source_id: String,
@@ -36,47 +36,47 @@ pub struct Context {
 }
 
 impl Context {
-    pub fn new(sides: Sides, source_id: String, budget: Budget) -> Self {
+    pub(crate) fn new(sides: Sides, source_id: String, budget: Budget) -> Self {
         let (retries, table, saving, wants_metadata, has_ended) = Default::default();
         Self { sides, source_id, budget, retries, table, saving, wants_metadata, has_ended }
     }
 
-    pub fn table(&self) -> Arc<Table> {
+    pub(crate) fn table(&self) -> Arc<Table> {
         lock(&self.table).clone()
     }
 
-    pub fn set_table(&self, table: Table) {
+    pub(crate) fn set_table(&self, table: Table) {
         *lock(&self.table) = Arc::new(table);
     }
 
     /// Stores the checkpoints that have changed.
-    pub fn save(&self, target: &mut Admin) -> Outcome {
+    pub(crate) fn save(&self, target: &mut Admin) -> Outcome {
         let _saving = lock(&self.saving);
         self.table().save(target)
     }
 
     /// Asks for an early metadata refresh.
-    pub fn request_metadata(&self) {
+    pub(crate) fn request_metadata(&self) {
         self.wants_metadata.store(true, Relaxed);
     }
 
-    pub fn take_metadata_request(&self) -> bool {
+    pub(crate) fn take_metadata_request(&self) -> bool {
         self.wants_metadata.swap(false, Relaxed)
     }
 
     /// Tells all threads to end.
-    pub fn end(&self) {
+    pub(crate) fn end(&self) {
         self.has_ended.store(true, Relaxed);
     }
 
-    pub fn has_ended(&self) -> bool {
+    pub(crate) fn has_ended(&self) -> bool {
         self.has_ended.load(Relaxed)
     }
 }
 
 /// How one partition is copied.
 #[derive(Clone, Debug)]
-pub struct Route {
+pub(crate) struct Route {
     pub source: Leader,
     pub target: Leader,
     pub first_epoch: LeaderEpoch,
@@ -87,11 +87,11 @@ pub struct Route {
 
 impl Route {
     /// An append without records.
-    pub fn append(&self) -> Append {
+    pub(crate) fn append(&self) -> Append {
         Append::new(&self.target, self.first_epoch)
     }
 
-    pub fn name(&self) -> String {
+    pub(crate) fn name(&self) -> String {
         format!("{}-{}", self.source.topic, self.source.partition)
     }
 }

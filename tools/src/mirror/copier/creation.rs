@@ -21,7 +21,7 @@ use crate::mirror::{
 
 const TOPICS_PER_REQUEST: usize = 100;
 
-pub struct Creation<'a> {
+pub(crate) struct Creation<'a> {
     pub source: &'a mut Admin,
     pub target: &'a mut Admin,
     pub inventory: &'a Inventory,
@@ -32,7 +32,7 @@ pub struct Creation<'a> {
 
 impl Creation<'_> {
     /// Returns the errors by topic, or `None` if nothing was missing.
-    pub fn run(mut self, selection: &Selection) -> Option<BTreeMap<String, ClientError>> {
+    pub(crate) fn run(mut self, selection: &Selection) -> Option<BTreeMap<String, ClientError>> {
         let (mut absent, mut results) = (Vec::new(), Vec::new());
         for (name, status) in self.inventory.topics(selection) {
             let count = self.inventory.source_partitions(name);

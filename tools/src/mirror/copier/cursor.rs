@@ -18,7 +18,7 @@ const WIDE_BATCHES_MAX: usize = 16;
 
 /// One partition's part of a fetch response, and what applies to it.
 #[derive(Clone, Debug)]
-pub struct Fetched<'a> {
+pub(crate) struct Fetched<'a> {
     pub records: &'a Chain,
     /// From the source's log start to its high watermark.
     pub offsets: Range<i64>,
@@ -34,7 +34,7 @@ pub struct Fetched<'a> {
 
 /// The position of a partition that has passed its check.
 #[derive(Clone, Debug)]
-pub struct Cursor {
+pub(crate) struct Cursor {
     /// The checkpoint that holds once all appends so far are committed.
     sent: Checkpoint,
     source_start: i64,
@@ -48,7 +48,11 @@ pub struct Cursor {
 }
 
 impl Cursor {
-    pub fn new(sent: Checkpoint, source_start: i64, overtaken: Vec<ProducerIdAndEpoch>) -> Self {
+    pub(crate) fn new(
+        sent: Checkpoint,
+        source_start: i64,
+        overtaken: Vec<ProducerIdAndEpoch>,
+    ) -> Self {
         Self {
             has_begun: sent.offset > 0,
             sent,
@@ -59,26 +63,26 @@ impl Cursor {
         }
     }
 
-    pub fn checkpoint(&self) -> &Checkpoint {
+    pub(crate) fn checkpoint(&self) -> &Checkpoint {
         &self.sent
     }
 
-    pub fn source_start(&self) -> i64 {
+    pub(crate) fn source_start(&self) -> i64 {
         self.source_start
     }
 
     /// The start of the first gap that was filled although the topic is not compacted.
-    pub fn unexplained_gap(&self) -> Option<i64> {
+    pub(crate) fn unexplained_gap(&self) -> Option<i64> {
         self.unexplained_gap
     }
 
-    pub fn fetch_offset(&self) -> i64 {
+    pub(crate) fn fetch_offset(&self) -> i64 {
         self.sent.offset.max(self.source_start)
     }
 
     /// Returns the bytes to append and the number of the source's batches in them, or the reason to
     /// stop the partition.
-    pub fn advance(&mut self, fetched: &Fetched<'_>) -> Result<(Chain, usize), String> {
+    pub(crate) fn advance(&mut self, fetched: &Fetched<'_>) -> Result<(Chain, usize), String> {
         let (before, fetched_at) = (self.sent.offset, self.fetch_offset());
         let batches =
             Batches::split(fetched.records, before).map_err(|it| corrupt(fetched_at, it))?;
@@ -215,7 +219,7 @@ impl Cursor {
 }
 
 /// The reason to stop at a batch that cannot be copied.
-pub fn corrupt(offset: i64, what: &str) -> String {
+pub(crate) fn corrupt(offset: i64, what: &str) -> String {
     format!(
         "the source's batch at offset {offset} is corrupt ({what}); make an intact replica the \
          leader, and run the mirror with --retry-stopped; without such a replica, delete the \

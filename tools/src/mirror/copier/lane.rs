@@ -44,17 +44,17 @@ const UNWATCHED_MAX: Duration = Duration::from_secs(5);
 
 /// The work of a lane. All routes have the same two brokers, and are sorted by topic.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Assignment {
+pub(crate) struct Assignment {
     pub routes: Vec<Route>,
     pub fetch_bytes: usize,
 }
 
 /// The handle of a lane. The thread ends after it is dropped.
 #[derive(Debug)]
-pub struct Lane(Arc<Mutex<Option<Assignment>>>);
+pub(crate) struct Lane(Arc<Mutex<Option<Assignment>>>);
 
 impl Lane {
-    pub fn spawn(context: Arc<Context>) -> io::Result<Self> {
+    pub(crate) fn spawn(context: Arc<Context>) -> io::Result<Self> {
         let inbox = Arc::default();
         let weak = Arc::downgrade(&inbox);
         let work = move || {
@@ -70,7 +70,7 @@ impl Lane {
         thread::Builder::new().name("mirror-lane".to_owned()).spawn(work).map(|_| Self(inbox))
     }
 
-    pub fn assign(&self, assignment: Assignment) {
+    pub(crate) fn assign(&self, assignment: Assignment) {
         *lock(&self.0) = Some(assignment);
     }
 }

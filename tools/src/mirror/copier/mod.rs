@@ -47,7 +47,7 @@ const URGENT_SAVE_INTERVAL: Duration = Duration::from_millis(100);
 
 /// How to copy.
 #[derive(Clone, Copy, Debug, Default, Args)]
-pub struct Options {
+pub(crate) struct Options {
     /// Most bytes per second to read from the source, such as 50MB [default: no limit]
     #[arg(long, value_name = "BYTES", value_parser = rate)]
     rate: Option<NonZeroUsize>,
@@ -61,7 +61,7 @@ pub struct Options {
 }
 
 impl Options {
-    pub fn replication_factor(&self) -> Option<i16> {
+    pub(crate) fn replication_factor(&self) -> Option<i16> {
         self.replication_factor
     }
 }
@@ -73,11 +73,11 @@ fn rate(text: &str) -> Result<NonZeroUsize, String> {
 
 /// The handle of the threads. Dropping it ends them, without waiting.
 #[derive(Debug)]
-pub struct Copier(Arc<Context>);
+pub(crate) struct Copier(Arc<Context>);
 
 impl Copier {
     /// Creates the missing topics and partitions, and starts to copy.
-    pub fn start(
+    pub(crate) fn start(
         sides: &Sides,
         selection: Selection,
         (options, scope): (Options, &Scope),
@@ -108,12 +108,12 @@ impl Copier {
     }
 
     /// The partitions that need the operator, with the reasons. Earlier processes' stops count.
-    pub fn stopped(&self) -> BTreeMap<Key, String> {
+    pub(crate) fn stopped(&self) -> BTreeMap<Key, String> {
         self.0.table().problems()
     }
 
     /// The partitions that are not stopped. Those that match the source's log have a checkpoint.
-    pub fn running(&self) -> BTreeMap<Key, Option<Checkpoint>> {
+    pub(crate) fn running(&self) -> BTreeMap<Key, Option<Checkpoint>> {
         let table = self.0.table();
         let running = table
             .partitions()
@@ -125,12 +125,12 @@ impl Copier {
     }
 
     /// Whether each partition that is not stopped was found to be a prefix of the source's log.
-    pub fn is_checked(&self) -> bool {
+    pub(crate) fn is_checked(&self) -> bool {
         self.running().values().all(Option::is_some)
     }
 
     /// Stops copying, and stores the checkpoints.
-    pub fn finish(&self, target: &mut Admin) -> Outcome {
+    pub(crate) fn finish(&self, target: &mut Admin) -> Outcome {
         self.0.end();
         self.0.save(target)
     }

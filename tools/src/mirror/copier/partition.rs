@@ -30,7 +30,7 @@ const STALLS_MAX: u32 = 20;
 const STANDBY: Duration = Duration::from_millis(500);
 
 #[derive(Debug)]
-pub struct Partition {
+pub(crate) struct Partition {
     route: Route,
     /// `None` until the partition has passed its check.
     cursor: Option<Cursor>,
@@ -46,7 +46,7 @@ pub struct Partition {
 
 /// An append that awaits its result.
 #[derive(Debug)]
-pub struct Receipt {
+pub(crate) struct Receipt {
     from: i64,
     batches: usize,
     skipped: i64,
@@ -54,16 +54,16 @@ pub struct Receipt {
 }
 
 impl Partition {
-    pub fn new(route: Route) -> Self {
+    pub(crate) fn new(route: Route) -> Self {
         Self { route, cursor: None, due: Instant::now(), failures: 0, stalls: 0, bisection: None }
     }
 
-    pub fn route(&self) -> &Route {
+    pub(crate) fn route(&self) -> &Route {
         &self.route
     }
 
     /// `None` unless it is copying.
-    pub fn fetch_offset(&self) -> Option<i64> {
+    pub(crate) fn fetch_offset(&self) -> Option<i64> {
         // A restart must know when the copy of a compacted topic began.
         let may_begin = self.route.tombstone_ms.is_none() || self.route.progress.is_stored();
         let cursor =
@@ -71,20 +71,20 @@ impl Partition {
         cursor.map(Cursor::fetch_offset)
     }
 
-    pub fn is_behind(&self) -> bool {
+    pub(crate) fn is_behind(&self) -> bool {
         self.cursor.as_ref().is_some_and(|it| it.checkpoint().offset < it.checkpoint().source_end)
     }
 
-    pub fn needs_check(&self, now: Instant) -> bool {
+    pub(crate) fn needs_check(&self, now: Instant) -> bool {
         self.cursor.is_none() && self.due <= now && !self.route.progress.is_stopped()
     }
 
     /// Ignores the responses that are in flight, and has the partition checked after `pause`.
-    pub fn check_after(&mut self, pause: Duration) {
+    pub(crate) fn check_after(&mut self, pause: Duration) {
         (self.cursor, self.due) = (None, Instant::now() + pause);
     }
 
-    pub fn fail(&mut self, context: &Context, error: &ClientError) {
+    pub(crate) fn fail(&mut self, context: &Context, error: &ClientError) {
         self.check_after(BACKOFF * (1 << self.failures));
         if self.failures == BACKOFF_DOUBLINGS {
             context.retries.report(&format!("copy {}", self.route.name()), error);
@@ -99,7 +99,7 @@ impl Partition {
         self.route.progress.stop(reason);
     }
 
-    pub fn on_checked(&mut self, context: &Context, verdict: Result<Cursor, Obstacle>) {
+    pub(crate) fn on_checked(&mut self, context: &Context, verdict: Result<Cursor, Obstacle>) {
         match verdict {
             Ok(cursor) => {
                 self.route.progress.advance(cursor.checkpoint().clone());
@@ -111,7 +111,7 @@ impl Partition {
     }
 
     /// Returns what to send to the target, if anything.
-    pub fn on_fetched(
+    pub(crate) fn on_fetched(
         &mut self,
         context: &Context,
         chunk: error::Result<Chunk>,
@@ -157,7 +157,7 @@ impl Partition {
         Some((self.route.append().with(records, source), receipt))
     }
 
-    pub fn on_appended(
+    pub(crate) fn on_appended(
         &mut self,
         context: &Context,
         receipt: Receipt,
@@ -196,7 +196,7 @@ impl Partition {
 }
 
 impl Receipt {
-    pub fn has_batches(&self) -> bool {
+    pub(crate) fn has_batches(&self) -> bool {
         self.batches > 0
     }
 }

@@ -48,7 +48,7 @@ struct Candidate<'a> {
 }
 
 /// Returns for each route where its copy continues. The routes are sorted by topic.
-pub fn check(
+pub(crate) fn check(
     context: &Context,
     mut comparer: Comparer<'_>,
     routes: &[&Route],

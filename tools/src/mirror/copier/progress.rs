@@ -22,7 +22,7 @@ const REFRESH_MS: i64 = 5_000;
 
 /// The progress of one partition of one copy.
 #[derive(Debug)]
-pub struct Progress {
+pub(crate) struct Progress {
     copy: Arc<str>,
     state: Mutex<State>,
 }
@@ -37,32 +37,32 @@ struct State {
 }
 
 impl Progress {
-    pub fn checkpoint(&self) -> Option<Checkpoint> {
+    pub(crate) fn checkpoint(&self) -> Option<Checkpoint> {
         lock(&self.state).current.clone()
     }
 
     /// Whether the target has a checkpoint.
-    pub fn is_stored(&self) -> bool {
+    pub(crate) fn is_stored(&self) -> bool {
         lock(&self.state).stored.is_some()
     }
 
     /// Whether the copy matched the source's log at the last check, with no error since.
-    pub fn is_checked(&self) -> bool {
+    pub(crate) fn is_checked(&self) -> bool {
         lock(&self.state).is_checked
     }
 
-    pub fn is_stopped(&self) -> bool {
+    pub(crate) fn is_stopped(&self) -> bool {
         lock(&self.state).stop().is_some()
     }
 
     /// Why the partition is stopped, or which permission it lacks.
-    pub fn problem(&self) -> Option<String> {
+    pub(crate) fn problem(&self) -> Option<String> {
         let state = lock(&self.state);
         state.stop().or(state.denial.as_ref()).cloned()
     }
 
     /// Notes a passed check or a committed append. A stopped partition keeps its checkpoint.
-    pub fn advance(&self, mut checkpoint: Checkpoint) {
+    pub(crate) fn advance(&self, mut checkpoint: Checkpoint) {
         let mut state = lock(&self.state);
         if state.stop().is_none() {
             state.current.iter().for_each(|known| checkpoint.absorb(known, now_ms()));
@@ -71,13 +71,13 @@ impl Progress {
     }
 
     /// Notes an error. `denial` is its text if a permission is missing.
-    pub fn interrupt(&self, denial: Option<String>) {
+    pub(crate) fn interrupt(&self, denial: Option<String>) {
         let mut state = lock(&self.state);
         (state.is_checked, state.denial) = (false, denial);
     }
 
     /// Stops the partition, also for other mirrors and later ones. The first reason is kept.
-    pub fn stop(&self, reason: String) {
+    pub(crate) fn stop(&self, reason: String) {
         lock(&self.state).current.get_or_insert_default().stop.get_or_insert(reason);
     }
 
@@ -123,7 +123,7 @@ impl State {
 
 /// The partitions that are being copied, as of one metadata refresh.
 #[derive(Debug, Default)]
-pub struct Table {
+pub(crate) struct Table {
     partitions: BTreeMap<Key, Arc<Progress>>,
     /// Partitions that cannot be copied at present. These reasons are not stored.
     blocked: BTreeMap<Key, String>,
@@ -133,7 +133,7 @@ pub struct Table {
 impl Table {
     /// The table that follows this one. It reads the checkpoints of new partitions, and lifts their
     /// stops if `retries_stopped`.
-    pub fn next(
+    pub(crate) fn next(
         &self,
         target: &mut Admin,
         mirrors: &Mirrors,
@@ -161,28 +161,28 @@ impl Table {
         Ok(Self { partitions, blocked, mirrors: Some(mirrors.clone()) })
     }
 
-    pub fn partitions(&self) -> &BTreeMap<Key, Arc<Progress>> {
+    pub(crate) fn partitions(&self) -> &BTreeMap<Key, Arc<Progress>> {
         &self.partitions
     }
 
-    pub fn is_blocked(&self, key: &Key) -> bool {
+    pub(crate) fn is_blocked(&self, key: &Key) -> bool {
         self.blocked.contains_key(key)
     }
 
     /// The partitions that need the operator, with the reasons.
-    pub fn problems(&self) -> BTreeMap<Key, String> {
+    pub(crate) fn problems(&self) -> BTreeMap<Key, String> {
         let stopped =
             self.partitions.iter().filter_map(|(key, it)| Some((key.clone(), it.problem()?)));
         self.blocked.clone().into_iter().chain(stopped).collect_map()
     }
 
     /// Whether a stop or a first checkpoint has not been stored.
-    pub fn is_save_urgent(&self) -> bool {
+    pub(crate) fn is_save_urgent(&self) -> bool {
         self.partitions.values().any(|it| lock(&it.state).is_urgent())
     }
 
     /// Reads the checkpoints of other mirrors, and stores those that have changed here.
-    pub fn save(&self, target: &mut Admin) -> Outcome {
+    pub(crate) fn save(&self, target: &mut Admin) -> Outcome {
         let Some(mirrors) = self.mirrors.as_ref().filter(|_| !self.partitions.is_empty()) else {
             return Ok(());
         };

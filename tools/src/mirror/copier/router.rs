@@ -43,7 +43,7 @@ const PARTITIONS_PER_LANE: usize = 2_000;
 /// The addresses of a source broker and a target broker.
 type Brokers = (Arc<str>, Arc<str>);
 
-pub struct Router {
+pub(crate) struct Router {
     context: Arc<Context>,
     source: Admin,
     target: Admin,
@@ -61,7 +61,7 @@ pub struct Router {
 }
 
 impl Router {
-    pub fn new(
+    pub(crate) fn new(
         context: Arc<Context>,
         (source, target): (Admin, Admin),
         selection: Selection,
@@ -84,7 +84,7 @@ impl Router {
     }
 
     /// Makes passes until the copier ends.
-    pub fn run(mut self) {
+    pub(crate) fn run(mut self) {
         let (mut passed_at, mut pause) = (Instant::now(), INTERVAL_MIN);
         loop {
             thread::sleep(pause);
@@ -109,7 +109,7 @@ impl Router {
     }
 
     /// Reads both clusters' metadata, creates what is missing, and updates the lanes.
-    pub fn pass(&mut self, retries_stopped: bool) -> Outcome {
+    pub(crate) fn pass(&mut self, retries_stopped: bool) -> Outcome {
         let mut inventory = self.read_inventory()?;
         let admins = (&mut self.source, &mut self.target);
         match standby::attach_returned(admins, &inventory, &self.selection) {

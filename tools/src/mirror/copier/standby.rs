@@ -14,7 +14,7 @@ use crate::mirror::{
 
 /// Turns each read-only topic of the target into a copy again, if a Millrace source was opened at
 /// exactly its ends. Returns whether there was one.
-pub fn attach_returned(
+pub(crate) fn attach_returned(
     (source, target): (&mut Admin, &mut Admin),
     inventory: &Inventory,
     selection: &Selection,

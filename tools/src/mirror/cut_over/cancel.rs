@@ -25,7 +25,7 @@ use crate::{
 };
 
 /// Lifts the fence from the source of `copies`. The topics that have `moved` stay fenced.
-pub fn run(pair: &mut Pair, copies: &Topics, moved: &Topics, timeout: Duration) -> Outcome {
+pub(crate) fn run(pair: &mut Pair, copies: &Topics, moved: &Topics, timeout: Duration) -> Outcome {
     if copies.is_empty() {
         let advice =
             if moved.is_empty() { "" } else { "; the topics have moved, so use `mirror back`" };
@@ -43,7 +43,7 @@ pub fn run(pair: &mut Pair, copies: &Topics, moved: &Topics, timeout: Duration) 
 }
 
 /// Makes the read-only topics of a Millrace source writable, although the target is gone.
-pub fn without_target(sides: &Sides, selection: &Selection, is_confirmed: bool) -> Outcome {
+pub(crate) fn without_target(sides: &Sides, selection: &Selection, is_confirmed: bool) -> Outcome {
     if sides.target.with_timeout(PROBE_MS).responds() {
         return Err(Failure::line("the target responds; stop it, or use --cancel without --force"));
     }

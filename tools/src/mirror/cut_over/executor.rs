@@ -46,7 +46,7 @@ use crate::{
 
 /// Connections to both clusters.
 #[derive(Debug)]
-pub struct Pair {
+pub(crate) struct Pair {
     pub source: Admin,
     pub target: Admin,
     pub source_id: String,
@@ -54,14 +54,14 @@ pub struct Pair {
 
 impl Pair {
     /// Connects. `advice` is for a source that does not respond.
-    pub fn connect(sides: &Sides, advice: &str) -> Outcome<Self> {
+    pub(crate) fn connect(sides: &Sides, advice: &str) -> Outcome<Self> {
         let target = check::connect_target(&sides.target)?;
         let mut source = sides.source.admin().map_err(|it| advised(it, advice))?;
         Ok(Self { source_id: sync::cluster_id(&mut source)?, source, target })
     }
 
     /// Fails if the source has records after the cut-over of `topics`.
-    pub fn refuse_late_records(&mut self, topics: &Topics) -> Outcome {
+    pub(crate) fn refuse_late_records(&mut self, topics: &Topics) -> Outcome {
         let late = self.late_records(topics)?;
         list(late.iter().map(|(key, text)| format!("{}: {text}", shown(key))));
         none_of("the source has records after the cut-over", late.keys().map(shown))
@@ -74,13 +74,13 @@ impl Pair {
     }
 
     /// The target's notes about the source.
-    pub fn notes(&mut self) -> Outcome<Notes> {
+    pub(crate) fn notes(&mut self) -> Outcome<Notes> {
         Ok(Notes::read(&mut self.target, &self.source_id)?)
     }
 }
 
 /// The ends of all partitions that the source has of `topics`.
-pub fn source_ends(source: &mut Admin, topics: &Topics) -> Outcome<PartitionOffsets> {
+pub(crate) fn source_ends(source: &mut Admin, topics: &Topics) -> Outcome<PartitionOffsets> {
     let theirs = source.metadata(Some(&topics.names()))?.topics;
     let partitions = theirs.values().flat_map(|topic| {
         topic.partitions.iter().map(|it| (topic.name.as_str().into(), it.partition))
@@ -89,7 +89,7 @@ pub fn source_ends(source: &mut Admin, topics: &Topics) -> Outcome<PartitionOffs
 }
 
 /// The real clusters.
-pub struct Executor {
+pub(crate) struct Executor {
     pair: Pair,
     sides: Sides,
     /// The sorted names of the topics that move.
@@ -126,7 +126,7 @@ impl Clusters for Executor {
 
 impl Executor {
     /// An executor for the topics with these sorted names.
-    pub fn new(
+    pub(crate) fn new(
         (mut pair, sides): (Pair, &Sides),
         names: &[String],
         flags: &MoveFlags,
@@ -155,12 +155,17 @@ impl Executor {
     }
 
     /// Sets how to copy, and the `listed` topics from which it tells new ones of `selection`.
-    pub fn copying(self, options: Options, selection: Selection, listed: Vec<String>) -> Self {
+    pub(crate) fn copying(
+        self,
+        options: Options,
+        selection: Selection,
+        listed: Vec<String>,
+    ) -> Self {
         Self { options, listed: Some((selection, listed)), ..self }
     }
 
     /// The connections, the target's notes, and its topics at their last read.
-    pub fn parts(&mut self) -> (&mut Pair, &mut Notes, &Topics) {
+    pub(crate) fn parts(&mut self) -> (&mut Pair, &mut Notes, &Topics) {
         (&mut self.pair, &mut self.notes, &self.topics)
     }
 
@@ -347,7 +352,7 @@ fn copy_group_settings(
 }
 
 /// Keeps the cut-overs of `topics` that are running from opening them.
-pub fn note_cancellation(target: &mut Admin, notes: &mut Notes, topics: &Topics) -> Outcome {
+pub(crate) fn note_cancellation(target: &mut Admin, notes: &mut Notes, topics: &Topics) -> Outcome {
     let now = Some(now_ms().to_string());
     Ok(notes.write(target, topics.iter().map(|(_, it)| (note_key(CANCELLED, it), now.clone())))?)
 }

@@ -42,13 +42,13 @@ const INHERITED: &str = "default";
 const FENCED: &str = "fenced";
 
 /// What `run` and `status` say about the topics of [`lifted`].
-pub const LIFTED: &str = "the fence is gone, so the source takes writes that the target never \
-    gets; keep producers away from it; on Kafka, pause any operator that manages the topic, and \
-    set max.message.bytes=78 again";
+pub(crate) const LIFTED: &str = "the fence is gone, so the source takes writes that the target \
+    never gets; keep producers away from it; on Kafka, pause any operator that manages the topic, \
+    and set max.message.bytes=78 again";
 
 /// How a source is fenced.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Fence {
+pub(crate) enum Fence {
     /// Millrace has a state for it.
     State,
     /// Kafka gets a size limit.
@@ -85,7 +85,7 @@ impl Limit {
 
 /// What the source says to a fence that is only validated.
 #[derive(Debug, Default)]
-pub struct Trial {
+pub(crate) struct Trial {
     /// The tightest limit that each topic of Kafka accepts and that lets its transactions end.
     limits: BTreeMap<String, Limit>,
     refusals: BTreeMap<String, String>,
@@ -93,12 +93,12 @@ pub struct Trial {
 
 impl Trial {
     /// Each topic that cannot be fenced, with the reason.
-    pub fn refusals(&self) -> Vec<String> {
+    pub(crate) fn refusals(&self) -> Vec<String> {
         self.refusals.iter().map(|(name, why)| format!("{name} ({why})")).collect()
     }
 
     /// A line about the topics whose fence admits tiny records.
-    pub fn leaks(&self) -> Option<String> {
+    pub(crate) fn leaks(&self) -> Option<String> {
         let leaky = self.limits.iter().filter(|it| *it.1 == Limit::Leaky).map(|it| it.0);
         let what = format!(
             "the source refuses {COMPRESSION}=gzip, so the fence admits a lone record of up to 10 \
@@ -108,7 +108,7 @@ impl Trial {
     }
 
     /// What the fence does, for the plan.
-    pub fn describe(&self) -> String {
+    pub(crate) fn describe(&self) -> String {
         let limits = self.limits.values().collect_set().into_iter().map(|it| it.describe());
         match Vec::from_iter(limits).join(", or ") {
             none if none.is_empty() => "the topics become read-only, and producers retry".into(),
@@ -118,24 +118,24 @@ impl Trial {
 }
 
 impl Fence {
-    pub fn choose(source: &mut Admin) -> Result<Self> {
+    pub(crate) fn choose(source: &mut Admin) -> Result<Self> {
         let is_millrace = source.mirror_support()? == MirrorSupport::Ready;
         Ok(if is_millrace { Self::State } else { Self::SizeLimit })
     }
 
     /// How long the ends must stand still. Kafka reports a setting before its logs apply it.
-    pub fn settling_time(self) -> Duration {
+    pub(crate) fn settling_time(self) -> Duration {
         Duration::from_millis(if self == Self::State { 0 } else { 500 })
     }
 
     /// Whether a follower stops at a batch that its leader took before the fence (KAFKA-9617).
     /// Kafka 2.6 fixed that, and added the API.
-    pub fn hits_followers(self, source: &mut Admin) -> Result<bool> {
+    pub(crate) fn hits_followers(self, source: &mut Admin) -> Result<bool> {
         Ok(self == Self::SizeLimit && !source.supports(ApiKey::DescribeClientQuotas)?)
     }
 
     /// Tries the fence without changing anything.
-    pub fn try_out(self, source: &mut Admin, names: &[&str]) -> Result<Trial> {
+    pub(crate) fn try_out(self, source: &mut Admin, names: &[&str]) -> Result<Trial> {
         let mut trial = Trial::default();
         if self == Self::State {
             let copies = source.describe_mirrors()?.topics.into_iter();
@@ -164,7 +164,7 @@ impl Fence {
     }
 
     /// Notes on the target what [`Fence::lift`] must restore.
-    pub fn prepare(
+    pub(crate) fn prepare(
         self,
         (source, target): (&mut Admin, &mut Admin),
         notes: &mut Notes,
@@ -188,7 +188,7 @@ impl Fence {
     }
 
     /// Those of `topics` for which [`Fence::prepare`] has run.
-    pub fn prepared(self, notes: &Notes, topics: &Topics) -> Topics {
+    pub(crate) fn prepared(self, notes: &Notes, topics: &Topics) -> Topics {
         topics.only(|name, it| match self {
             Self::State => notes.get(&note_key(FENCED, it)).is_some(),
             Self::SizeLimit => notes.get(&key(SIZE_LIMIT, name)).is_some(),
@@ -196,7 +196,7 @@ impl Fence {
     }
 
     /// Fences the topics, after [`Fence::prepare`].
-    pub fn raise(self, source: &mut Admin, topics: &Topics, timeout: Duration) -> Outcome {
+    pub(crate) fn raise(self, source: &mut Admin, topics: &Topics, timeout: Duration) -> Outcome {
         if self == Self::State {
             return topics.change(source, &MirrorChange::Fence);
         }
@@ -208,12 +208,12 @@ impl Fence {
     }
 
     /// Those of `topics` that are fenced.
-    pub fn fenced(self, source: &mut Admin, topics: &Topics) -> Outcome<Topics> {
+    pub(crate) fn fenced(self, source: &mut Admin, topics: &Topics) -> Outcome<Topics> {
         self.matching(source, topics, |state| state == MirrorState::Fenced)
     }
 
     /// Those of `topics` that take no writes, which includes those that have become copies.
-    pub fn closed(self, source: &mut Admin, topics: &Topics) -> Outcome<Topics> {
+    pub(crate) fn closed(self, source: &mut Admin, topics: &Topics) -> Outcome<Topics> {
         self.matching(source, topics, |state| state != MirrorState::Open)
     }
 
@@ -232,7 +232,7 @@ impl Fence {
     }
 
     /// Fails unless all `topics` are still fenced.
-    pub fn check(self, source: &mut Admin, topics: &Topics) -> Outcome {
+    pub(crate) fn check(self, source: &mut Admin, topics: &Topics) -> Outcome {
         let closed = self.closed(source, topics)?;
         let lifted = topics.only(|name, _| closed.get(name).is_none());
         if lifted.is_empty() {
@@ -242,7 +242,7 @@ impl Fence {
     }
 
     /// Restores the topics that are fenced. A limit that someone else has set since then stays.
-    pub fn lift(
+    pub(crate) fn lift(
         self,
         source: &mut Admin,
         notes: &Notes,
@@ -271,7 +271,11 @@ impl Fence {
     }
 
     /// The ends of the leaders' logs.
-    pub fn tails(self, admin: &mut Admin, partitions: &Partitions) -> Result<BTreeMap<Key, Tail>> {
+    pub(crate) fn tails(
+        self,
+        admin: &mut Admin,
+        partitions: &Partitions,
+    ) -> Result<BTreeMap<Key, Tail>> {
         if self == Self::State {
             let tails = admin.mirror_ends(partitions)?.into_iter().map(|(key, it)| {
                 let tail = Tail {
@@ -297,7 +301,7 @@ impl Fence {
 }
 
 /// The selected topics that were cut over behind a fence, and are writable on the source again.
-pub fn lifted(
+pub(crate) fn lifted(
     (source, target): (&mut Admin, &mut Admin),
     inventory: &Inventory,
     selection: &Selection,
@@ -325,7 +329,7 @@ pub fn lifted(
 }
 
 /// The size limit that a topic of Kafka had before the fence, if it had its own.
-pub fn original_limit<'a>(notes: &'a Notes, topic: &str) -> Option<&'a str> {
+pub(crate) fn original_limit<'a>(notes: &'a Notes, topic: &str) -> Option<&'a str> {
     notes.get(&key(SIZE_LIMIT, topic)).filter(|it| *it != INHERITED)
 }
 

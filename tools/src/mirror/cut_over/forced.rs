@@ -37,18 +37,18 @@ use crate::{
     },
 };
 
-pub const STEPS: Steps = Steps(&[
+pub(crate) const STEPS: Steps = Steps(&[
     "seal the copies",
     "abort their open transactions",
     "open the copies for writing; the source is not fenced",
 ]);
 
 /// How long the plan waits for a cluster that is said to be gone.
-pub const PROBE_MS: u64 = 3_000;
+pub(crate) const PROBE_MS: u64 = 3_000;
 
 /// Shows what would be lost. Returns the topics to open, unless all are open, and the source if it
 /// responds.
-pub fn plan(
+pub(crate) fn plan(
     sides: &Sides,
     target: &mut Admin,
     (selection, scope): (&Selection, &Scope),
@@ -207,7 +207,7 @@ fn show_losses(
 }
 
 /// Runs the steps.
-pub fn open(
+pub(crate) fn open(
     (source, target): (Option<Admin>, &mut Admin),
     (topics, scope): (&Topics, &Scope),
     timeout: Duration,
@@ -277,7 +277,7 @@ fn restore_first_ends(
 }
 
 /// Fails if a forced cut-over of one of `copies` has begun. Its markers take offsets of the source.
-pub fn refuse_unfinished(target: &mut Admin, copies: &Topics) -> Outcome {
+pub(crate) fn refuse_unfinished(target: &mut Admin, copies: &Topics) -> Outcome {
     let notes = Notes::read(target, source_id(copies)?)?;
     let forced = copies.only(|_, it| notes.get(&note_key(FORCED, it)).is_some());
     none_of("a forced cut-over has begun; finish it with --force for", forced.names())

@@ -19,7 +19,7 @@ use crate::{
 };
 
 /// Shows the rest of the plan, and asks the operator.
-pub fn confirm(
+pub(crate) fn confirm(
     pair: &mut Pair,
     names: Vec<String>,
     report: &Report,
@@ -42,7 +42,7 @@ pub fn confirm(
 }
 
 /// Moves the topics.
-pub fn run(plan: Plan, mut executor: Executor, sides: &Sides) -> Outcome {
+pub(crate) fn run(plan: Plan, mut executor: Executor, sides: &Sides) -> Outcome {
     machine::drive(&mut CutOver::new(plan), &mut executor).map_err(Failure::Line)?;
     say(format!("Done. Start the clients with bootstrap.servers={}", sides.target));
     Ok(())

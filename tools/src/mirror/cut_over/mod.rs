@@ -2,12 +2,12 @@
 //!
 //! All state is in the two clusters, so the command can be repeated after a kill at any point.
 
-pub mod cancel;
-pub mod executor;
-pub mod fence;
-pub mod forced;
-pub mod handover;
-pub mod topics;
+pub(crate) mod cancel;
+pub(crate) mod executor;
+pub(crate) mod fence;
+pub(crate) mod forced;
+pub(crate) mod handover;
+pub(crate) mod topics;
 
 use std::time::Duration;
 
@@ -36,7 +36,7 @@ use crate::{
 
 /// The flags that `cut-over` and `back` share.
 #[derive(Debug, Args)]
-pub struct MoveFlags {
+pub(crate) struct MoveFlags {
     #[command(flatten)]
     pub sides: SideFlags,
     #[command(flatten)]
@@ -56,14 +56,14 @@ pub struct MoveFlags {
 
 impl MoveFlags {
     /// The limit of each wait.
-    pub fn timeout(&self) -> Duration {
+    pub(crate) fn timeout(&self) -> Duration {
         Duration::from_millis(self.timeout)
     }
 }
 
 /// Stop writes to the source, copy the rest, and make the target's topics writable
 #[derive(Debug, Args)]
-pub struct CutOver {
+pub(crate) struct CutOver {
     #[command(flatten)]
     flags: MoveFlags,
     /// Open the topics without the source. Records that were not copied are lost. With --cancel,
@@ -90,7 +90,7 @@ fn with_fenced_vendors(pair: &mut Pair, selection: Selection) -> Outcome<Selecti
 
 impl CutOver {
     /// Runs the command.
-    pub fn run(self) -> Outcome {
+    pub(crate) fn run(self) -> Outcome {
         let (sides, selection) = (self.flags.sides.sides()?, self.flags.topics.selection()?);
         if self.force && self.flags.cancel {
             return cancel::without_target(&sides, &selection.with_vendors(), self.flags.yes);

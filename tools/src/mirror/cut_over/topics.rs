@@ -17,25 +17,25 @@ use crate::{
 };
 
 /// The kind of note that says how far a return to Kafka has come.
-pub const RETURN: &str = "back";
+pub(crate) const RETURN: &str = "back";
 
 /// The kind of note with the time of a topic's last cancellation.
-pub const CANCELLED: &str = "cancelled";
+pub(crate) const CANCELLED: &str = "cancelled";
 
 /// The kind of note with a topic's ends from before a forced cut-over aborted its transactions.
-pub const FORCED: &str = "forced";
+pub(crate) const FORCED: &str = "forced";
 
 /// Topics by name, as their cluster has described them.
 #[derive(Clone, Debug, Default)]
-pub struct Topics(BTreeMap<String, MirroredTopic>);
+pub(crate) struct Topics(BTreeMap<String, MirroredTopic>);
 
 impl Topics {
-    pub fn of(mirrors: &Mirrors) -> Self {
+    pub(crate) fn of(mirrors: &Mirrors) -> Self {
         Self(mirrors.topics.clone())
     }
 
     /// Describes the mirrored topics that are `wanted`.
-    pub fn describe(
+    pub(crate) fn describe(
         admin: &mut Admin,
         wanted: impl Fn(&str, &MirroredTopic) -> bool,
     ) -> Outcome<Self> {
@@ -43,7 +43,7 @@ impl Topics {
     }
 
     /// Those that are `wanted`.
-    pub fn only(&self, wanted: impl Fn(&str, &MirroredTopic) -> bool) -> Self {
+    pub(crate) fn only(&self, wanted: impl Fn(&str, &MirroredTopic) -> bool) -> Self {
         self.filtered(&wanted)
     }
 
@@ -52,39 +52,39 @@ impl Topics {
         Self(kept.map(|(name, topic)| (name.to_owned(), topic.clone())).collect_map())
     }
 
-    pub fn iter(&self) -> impl Iterator<Item = (&str, &MirroredTopic)> {
+    pub(crate) fn iter(&self) -> impl Iterator<Item = (&str, &MirroredTopic)> {
         self.0.iter().map(|(name, topic)| (name.as_str(), topic))
     }
 
-    pub fn get(&self, name: &str) -> Option<&MirroredTopic> {
+    pub(crate) fn get(&self, name: &str) -> Option<&MirroredTopic> {
         self.0.get(name)
     }
 
-    pub fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
-    pub fn names(&self) -> Vec<&str> {
+    pub(crate) fn names(&self) -> Vec<&str> {
         self.iter().map(|(name, _)| name).collect()
     }
 
-    pub fn owned_names(&self) -> Vec<String> {
+    pub(crate) fn owned_names(&self) -> Vec<String> {
         self.0.keys().cloned().collect()
     }
 
-    pub fn partitions(&self) -> Partitions {
+    pub(crate) fn partitions(&self) -> Partitions {
         partitions_of(self.iter().map(|(name, topic)| (name, topic.partitions)))
     }
 
     /// Prints their names after `heading`, if there are any.
-    pub fn show(&self, heading: &str) {
+    pub(crate) fn show(&self, heading: &str) {
         if !self.is_empty() {
             say(format!("{heading}: {}", some_of(self.names())));
         }
     }
 
     /// What to do about Kafka Streams if its saved offsets name other records, for this `reason`.
-    pub fn streams_advice(&self, reason: &str) -> String {
+    pub(crate) fn streams_advice(&self, reason: &str) -> String {
         let changelogs = self.names().into_iter().filter(|it| it.ends_with("-changelog"));
         let changelogs = none_of(" Changelogs", changelogs).err().unwrap_or_default();
         format!(
@@ -94,18 +94,18 @@ impl Topics {
     }
 
     /// The offset at which a partition was cut over. It is 0 for one that was added later.
-    pub fn cut(&self, (name, index): &(Arc<str>, i32)) -> i64 {
+    pub(crate) fn cut(&self, (name, index): &(Arc<str>, i32)) -> i64 {
         let end = || self.get(name)?.mirror.ends.get(usize::try_from(*index).ok()?);
         end().map_or(0, |offset| offset.0)
     }
 
     /// Applies `change` to all of them or to none.
-    pub fn change(&self, admin: &mut Admin, change: &MirrorChange) -> Outcome {
+    pub(crate) fn change(&self, admin: &mut Admin, change: &MirrorChange) -> Outcome {
         self.change_each(admin, |_, _| change.clone())
     }
 
     /// Applies a change of its own to each of them, or none.
-    pub fn change_each(
+    pub(crate) fn change_each(
         &self,
         admin: &mut Admin,
         change: impl Fn(&str, &MirroredTopic) -> MirrorChange,
@@ -119,7 +119,7 @@ impl Topics {
     }
 
     /// Makes them writable, and records `ends` as the offsets of the cut-over.
-    pub fn open(&self, admin: &mut Admin, ends: &PartitionOffsets) -> Outcome {
+    pub(crate) fn open(&self, admin: &mut Admin, ends: &PartitionOffsets) -> Outcome {
         self.change_each(admin, |name, _| {
             let own = ends.range((name.into(), 0)..=(name.into(), i32::MAX));
             MirrorChange::Open { ends: own.map(|(_, end)| Offset(*end)).collect() }
@@ -128,11 +128,11 @@ impl Topics {
 }
 
 /// The key of a note that is about this copy of a topic, and about no earlier one.
-pub fn note_key(kind: &str, topic: &MirroredTopic) -> String {
+pub(crate) fn note_key(kind: &str, topic: &MirroredTopic) -> String {
     format!("{kind} {} {}", topic.id, topic.mirror.first_epoch.0)
 }
 
 /// Whether the topic has yet to be opened.
-pub fn is_copy(topic: &MirroredTopic) -> bool {
+pub(crate) fn is_copy(topic: &MirroredTopic) -> bool {
     matches!(topic.mirror.state, MirrorState::Copying | MirrorState::Sealed)
 }

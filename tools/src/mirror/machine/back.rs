@@ -20,7 +20,7 @@ use super::{
 };
 use crate::mirror::dialog::{Steps, Waiting};
 
-pub const STEPS: Steps = Steps(&[
+pub(crate) const STEPS: Steps = Steps(&[
     "wait until no group reads the topics",
     "make the topics read-only on Millrace",
     "lift the fence from Kafka; start no client there yet",
@@ -33,7 +33,7 @@ const UNFINISHED: &str = "the topics may be read-only on Millrace: repeat the co
 
 /// What the operator has confirmed.
 #[derive(Clone, Debug, Default)]
-pub struct Plan {
+pub(crate) struct Plan {
     pub names: Vec<String>,
     /// The limit of each wait.
     pub timeout: Duration,
@@ -85,7 +85,7 @@ impl Phase {
 
 /// One attempt to return. It starts from whatever state an earlier one has left.
 #[derive(Debug)]
-pub struct Return {
+pub(crate) struct Return {
     plan: Plan,
     phase: Phase,
     now: Duration,
@@ -121,7 +121,7 @@ impl Machine for Return {
 }
 
 impl Return {
-    pub fn new(plan: Plan) -> Self {
+    pub(crate) fn new(plan: Plan) -> Self {
         Self {
             waiting: Waiting::new(Duration::ZERO, plan.timeout),
             may_have_lifted: plan.is_resumed,
@@ -279,7 +279,7 @@ impl Return {
 }
 
 /// The requests that end a return. Kafka is fenced before Millrace takes writes again.
-pub fn undo(may_have_lifted: bool) -> Vec<Request> {
+pub(crate) fn undo(may_have_lifted: bool) -> Vec<Request> {
     let fence = [Request::Read(Originals), Request::NoteFence, Request::RaiseFence];
     let fence = fence.into_iter().filter(|_| may_have_lifted);
     reads(&[Copies])
@@ -300,13 +300,13 @@ fn await_groups(facts: &Facts) -> Verdict {
 }
 
 /// How Kafka's groups get the offsets of Millrace's, in the partitions of `ends`.
-pub fn reconcile_return(groups: (&Groups, &Groups), ends: &PartitionOffsets) -> Reconciled {
+pub(crate) fn reconcile_return(groups: (&Groups, &Groups), ends: &PartitionOffsets) -> Reconciled {
     let unlimited = ends.keys().map(|key| (key.clone(), i64::MAX)).collect_map();
     reconcile(groups, &unlimited, Rules { is_final: true, is_return: true, ..Rules::default() })
 }
 
 /// A line for each range of records that Millrace has deleted. It needs both sides' log starts.
-pub fn deleted_records(facts: &Facts) -> Vec<String> {
+pub(crate) fn deleted_records(facts: &Facts) -> Vec<String> {
     let mut lines = Vec::new();
     for (key, start) in &facts.target.starts {
         let (name, cut) = (shown(key), facts.cut(key));

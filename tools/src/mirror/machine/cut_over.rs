@@ -29,7 +29,7 @@ use crate::mirror::{
     dialog::{Steps, Waiting, none_of, some_of},
 };
 
-pub const STEPS: Steps = Steps(&[
+pub(crate) const STEPS: Steps = Steps(&[
     "catch up, and wait until no group reads the topics",
     "fence the topics, which pauses writes",
     "copy the last records",
@@ -52,7 +52,7 @@ const MAY_BE_FENCED: &str =
 
 /// What the operator has confirmed.
 #[derive(Clone, Debug, Default)]
-pub struct Plan {
+pub(crate) struct Plan {
     pub names: Vec<String>,
     /// The limit of each wait.
     pub timeout: Duration,
@@ -148,7 +148,7 @@ impl Phase {
 
 /// One attempt to cut over. It starts from whatever state an earlier one has left.
 #[derive(Debug)]
-pub struct CutOver {
+pub(crate) struct CutOver {
     plan: Plan,
     phase: Phase,
     now: Duration,
@@ -188,7 +188,7 @@ impl Machine for CutOver {
 }
 
 impl CutOver {
-    pub fn new(plan: Plan) -> Self {
+    pub(crate) fn new(plan: Plan) -> Self {
         Self {
             waiting: Waiting::new(Duration::ZERO, plan.timeout),
             plan,
@@ -543,7 +543,7 @@ fn unequal<'a>(
 }
 
 /// Fails if a log knows a producer ID that both clusters have given out.
-pub fn refuse_shared_ids(tails: &BTreeMap<Key, Tail>) -> Result<(), String> {
+pub(crate) fn refuse_shared_ids(tails: &BTreeMap<Key, Tail>) -> Result<(), String> {
     let shared = tails
         .iter()
         .filter_map(|(key, it)| Some(format!("{} in {}", it.shared_producer_id?, shown(key))));

@@ -12,11 +12,11 @@ use super::shown;
 use crate::mirror::{checkpoints::Key, planted::is_planted, warnings::counted};
 
 /// Groups by ID.
-pub type Groups = BTreeMap<String, Group>;
+pub(crate) type Groups = BTreeMap<String, Group>;
 
 /// A group of one cluster, as far as it concerns the topics that move.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Group {
+pub(crate) struct Group {
     pub kind: GroupKind,
     /// The committed offsets, or the start offsets of a share group.
     pub offsets: Offsets,
@@ -37,7 +37,7 @@ pub struct Group {
 
 impl Group {
     /// A listed group without members and offsets.
-    pub fn new(kind: GroupKind) -> Self {
+    pub(crate) fn new(kind: GroupKind) -> Self {
         Self {
             kind,
             offsets: Offsets::new(),
@@ -51,13 +51,13 @@ impl Group {
         }
     }
 
-    pub fn is_share(&self) -> bool {
+    pub(crate) fn is_share(&self) -> bool {
         self.kind == GroupKind::Share
     }
 
     /// Where the group continues in the partitions of `ends`. A share group starts at 0 in a
     /// partition that was added to one of its topics.
-    pub fn positions(&self, ends: &PartitionOffsets) -> Offsets {
+    pub(crate) fn positions(&self, ends: &PartitionOffsets) -> Offsets {
         let mut positions = self.offsets.clone();
         positions.retain(|key, _| ends.contains_key(key));
         if self.is_share() {
@@ -83,7 +83,7 @@ impl Group {
 /// How the destination's offsets follow the origin's. By default they are raised, and those that
 /// the mirror has written are also lowered and deleted.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Rules {
+pub(crate) struct Rules {
     /// The topics open next. All offsets are committed again, which restarts their retention, and
     /// none stays beyond the end.
     pub is_final: bool,
@@ -100,7 +100,7 @@ pub struct Rules {
 
 /// The changes to one group of the destination.
 #[derive(Clone, Debug)]
-pub struct Edit {
+pub(crate) struct Edit {
     pub id: String,
     pub kind: GroupKind,
     /// The offsets that it had.
@@ -114,7 +114,7 @@ pub struct Edit {
 
 impl Edit {
     /// Whether every offset stays where it is.
-    pub fn only_renews(&self) -> bool {
+    pub(crate) fn only_renews(&self) -> bool {
         let stays = |(key, new): (&Key, &Committed)| {
             self.before.get(key).is_some_and(|old| old.offset == new.offset)
         };
@@ -124,7 +124,7 @@ impl Edit {
 
 /// What to change, and what to tell the operator.
 #[derive(Debug, Default)]
-pub struct Reconciled {
+pub(crate) struct Reconciled {
     pub edits: Vec<Edit>,
     /// A group's ID and a line for each offset that will differ.
     pub differences: Vec<(String, String)>,
@@ -135,7 +135,7 @@ pub struct Reconciled {
 }
 
 /// Compares the origin's groups with the destination's, in the partitions of `ends`.
-pub fn reconcile(
+pub(crate) fn reconcile(
     (theirs, ours): (&Groups, &Groups),
     ends: &PartitionOffsets,
     rules: Rules,
@@ -166,7 +166,7 @@ pub fn reconcile(
 
 /// The share and streams groups whose settings move with their offsets. A share group without any
 /// still needs its `share.auto.offset.reset`.
-pub fn with_settings(theirs: &Groups, ours: &Groups) -> Vec<String> {
+pub(crate) fn with_settings(theirs: &Groups, ours: &Groups) -> Vec<String> {
     let moving = theirs.iter().filter(|(id, it)| {
         it.kind != GroupKind::Consumer
             && (it.is_share() || !it.offsets.is_empty())
@@ -176,7 +176,7 @@ pub fn with_settings(theirs: &Groups, ours: &Groups) -> Vec<String> {
 }
 
 /// The line for a group whose offsets could not be read.
-pub fn unreadable(id: &str, error: &str) -> String {
+pub(crate) fn unreadable(id: &str, error: &str) -> String {
     format!("the offsets of group {id} are not copied: {error}")
 }
 
@@ -334,6 +334,6 @@ impl Comparison<'_> {
 }
 
 /// A commit for the other cluster, whose leader epochs are different.
-pub fn moved(original: &Committed, offset: i64) -> Committed {
+pub(crate) fn moved(original: &Committed, offset: i64) -> Committed {
     Committed { metadata: original.metadata.clone(), ..Committed::at(offset) }
 }

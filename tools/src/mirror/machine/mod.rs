@@ -3,10 +3,10 @@
 //!
 //! docs/design/mirror.md states the rules that the assertions here refer to by number.
 
-pub mod back;
-pub mod cut_over;
-pub mod groups;
-pub mod requests;
+pub(crate) mod back;
+pub(crate) mod cut_over;
+pub(crate) mod groups;
+pub(crate) mod requests;
 #[cfg(test)]
 mod tests;
 
@@ -28,7 +28,7 @@ const OPEN_TRANSACTIONS: &str = "open transactions to end";
 
 /// What a machine wants next.
 #[derive(Debug)]
-pub enum Action {
+pub(crate) enum Action {
     /// Perform these in order, up to the first that fails. That one may still have taken effect.
     Perform(Vec<Request>),
     /// End the command.
@@ -36,13 +36,13 @@ pub enum Action {
 }
 
 /// A cut-over or a return.
-pub trait Machine {
+pub(crate) trait Machine {
     /// Takes the result of the previous action. The first call gets no facts.
     fn advance(&mut self, result: Result<Facts, String>, now: Duration) -> Action;
 }
 
 /// The two clusters, or a model of them.
-pub trait Clusters {
+pub(crate) trait Clusters {
     /// The time since any fixed moment.
     fn now(&self) -> Duration;
 
@@ -58,7 +58,7 @@ pub trait Clusters {
 }
 
 /// Runs a machine to its end.
-pub fn drive(machine: &mut dyn Machine, clusters: &mut dyn Clusters) -> Result<(), String> {
+pub(crate) fn drive(machine: &mut dyn Machine, clusters: &mut dyn Clusters) -> Result<(), String> {
     let mut result = Ok(Facts::default());
     loop {
         match machine.advance(result, clusters.now()) {
@@ -69,7 +69,7 @@ pub fn drive(machine: &mut dyn Machine, clusters: &mut dyn Clusters) -> Result<(
 }
 
 /// The requests that read `queries`.
-pub fn reads(queries: &[Query]) -> Vec<Request> {
+pub(crate) fn reads(queries: &[Query]) -> Vec<Request> {
     queries.iter().copied().map(Request::Read).collect()
 }
 
@@ -108,7 +108,7 @@ fn listed(lines: impl IntoIterator<Item = String>) -> Vec<Request> {
 }
 
 /// A partition as Kafka writes it.
-pub fn shown((topic, index): &Key) -> String {
+pub(crate) fn shown((topic, index): &Key) -> String {
     format!("{topic}-{index}")
 }
 

@@ -14,14 +14,14 @@ use crate::mirror::checkpoints::Key;
 
 /// One of the two clusters.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Role {
+pub(crate) enum Role {
     Source,
     Target,
 }
 
 /// A read, named after the field of [`Facts`] or [`Logs`] that it fills.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Query {
+pub(crate) enum Query {
     /// Later requests are about the partitions that this read has found.
     Copies,
     /// Later reads of the source are about the partitions that both sides have.
@@ -42,7 +42,7 @@ pub enum Query {
 
 /// One thing to do. Each can be repeated.
 #[derive(Clone, Debug)]
-pub enum Request {
+pub(crate) enum Request {
     /// Announces the step with this number.
     Step(usize),
     Say(String),
@@ -77,7 +77,7 @@ pub enum Request {
 
 /// What only a return to Kafka does.
 #[derive(Clone, Debug)]
-pub enum BackRequest {
+pub(crate) enum BackRequest {
     /// Notes a producer ID for each topic that has none.
     NoteBegun,
     NoteDone,
@@ -98,7 +98,7 @@ pub enum BackRequest {
 
 /// The results of one list of requests. What was not read is empty.
 #[derive(Debug, Default)]
-pub struct Facts {
+pub(crate) struct Facts {
     pub copies: BTreeMap<String, CopiedTopic>,
     /// The source's topics, unless they were deleted or recreated.
     pub originals: BTreeMap<String, Original>,
@@ -125,7 +125,7 @@ pub struct Facts {
 }
 
 impl Facts {
-    pub fn of(&mut self, role: Role) -> &mut Logs {
+    pub(crate) fn of(&mut self, role: Role) -> &mut Logs {
         match role {
             Role::Source => &mut self.source,
             Role::Target => &mut self.target,
@@ -133,7 +133,7 @@ impl Facts {
     }
 
     /// The offset at which a partition was cut over. It is 0 for one that was added later.
-    pub fn cut(&self, (topic, index): &Key) -> i64 {
+    pub(crate) fn cut(&self, (topic, index): &Key) -> i64 {
         let cut = || self.copies.get(&**topic)?.cuts.get(usize::try_from(*index).ok()?);
         cut().copied().unwrap_or(0)
     }
@@ -141,7 +141,7 @@ impl Facts {
 
 /// A topic of the target.
 #[derive(Clone, Debug)]
-pub struct CopiedTopic {
+pub(crate) struct CopiedTopic {
     pub state: MirrorState,
     pub partitions: i32,
     /// The offsets of its cut-over.
@@ -150,7 +150,7 @@ pub struct CopiedTopic {
 
 /// A topic of the source.
 #[derive(Clone, Copy, Debug)]
-pub struct Original {
+pub(crate) struct Original {
     pub partitions: i32,
     pub has_followers: bool,
     /// Whether all replicas are in sync.
@@ -159,7 +159,7 @@ pub struct Original {
 
 /// The partitions and groups of one cluster.
 #[derive(Debug, Default)]
-pub struct Logs {
+pub(crate) struct Logs {
     pub starts: PartitionOffsets,
     /// The last stable offsets.
     pub stable: PartitionOffsets,
@@ -171,7 +171,7 @@ pub struct Logs {
 
 /// The end of a leader's log.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Tail {
+pub(crate) struct Tail {
     pub end: i64,
     /// Whether all in-sync replicas end there. Millrace must also have applied its seal or fence.
     pub is_final: bool,

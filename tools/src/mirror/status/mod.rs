@@ -25,7 +25,7 @@ const BAR_WIDTH: usize = 20;
 
 /// Show how much of each topic is copied, and why a partition has stopped
 #[derive(Debug, Args)]
-pub struct Status {
+pub(crate) struct Status {
     #[command(flatten)]
     sides: SideFlags,
     #[command(flatten)]
@@ -43,7 +43,7 @@ pub struct Status {
 
 impl Status {
     /// Without `--watch`, fails if anything needs the operator. Lag alone does not.
-    pub fn run(self) -> Outcome {
+    pub(crate) fn run(self) -> Outcome {
         let (sides, selection) = (self.sides.sides()?, self.topics.selection()?);
         let snapshot = Snapshot::take(&sides, &selection)?;
         let printed = self.print(&snapshot);

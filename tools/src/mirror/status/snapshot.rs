@@ -33,7 +33,7 @@ const SILENCE_MS: i64 = 60_000;
 
 /// The state of one partition.
 #[derive(Clone, Debug, Default)]
-pub struct Row {
+pub(crate) struct Row {
     /// A mirror state, `stopped`, or `missing` if the target has no copy.
     pub state: &'static str,
     pub start: i64,
@@ -50,19 +50,19 @@ pub struct Row {
 
 impl Row {
     /// The number of the source's offsets that are copied.
-    pub fn copied(&self) -> i64 {
+    pub(crate) fn copied(&self) -> i64 {
         (self.copied_end.unwrap_or(0) - self.start).max(0)
     }
 
     /// The number of the source's offsets that are not.
-    pub fn lag(&self) -> Option<i64> {
+    pub(crate) fn lag(&self) -> Option<i64> {
         Some((self.source_end? - self.copied_end.unwrap_or(0).max(self.start)).max(0))
     }
 }
 
 /// The selected partitions at one moment.
 #[derive(Debug)]
-pub struct Snapshot {
+pub(crate) struct Snapshot {
     pub rows: BTreeMap<Key, Row>,
     pub source_error: Option<String>,
     /// Whether a broker of the source has responded.
@@ -71,7 +71,7 @@ pub struct Snapshot {
 
 impl Snapshot {
     /// Fails only if the target does not respond.
-    pub fn take(sides: &Sides, selection: &Selection) -> Outcome<Self> {
+    pub(crate) fn take(sides: &Sides, selection: &Selection) -> Outcome<Self> {
         let mut target = sides.target.with_short_timeouts().admin()?;
         require_support(&mut target)?;
         let mut inventory = Inventory::of_target(&mut target)?;
@@ -106,7 +106,7 @@ impl Snapshot {
         })
     }
 
-    pub fn problems(&self) -> BTreeMap<Key, String> {
+    pub(crate) fn problems(&self) -> BTreeMap<Key, String> {
         self.rows
             .iter()
             .filter_map(|(key, it)| Some((key.clone(), it.problem.clone()?)))
@@ -115,7 +115,7 @@ impl Snapshot {
 
     /// Whether the source cannot be read, although a topic still depends on it, or it is up and may
     /// have records after the cut-over.
-    pub fn misses_source(&self) -> bool {
+    pub(crate) fn misses_source(&self) -> bool {
         self.source_error.is_some()
             && (self.is_source_up
                 || self.rows.values().any(|it| it.state != MirrorState::Open.name()))

@@ -23,7 +23,7 @@ const ACLS_PER_REQUEST: usize = 500;
 
 /// What it takes to give the target the source's ACLs.
 #[derive(Debug, Default)]
-pub struct Changes {
+pub(crate) struct Changes {
     added: Vec<Acl>,
     removed: Vec<Acl>,
     /// The denials that are not copied, although the target allows what they deny.
@@ -32,7 +32,7 @@ pub struct Changes {
 
 impl Changes {
     /// Compares the two sides. Adds a line to `withheld` for each difference that will remain.
-    pub fn find(
+    pub(crate) fn find(
         (source, target): (&mut Admin, &mut Admin),
         notes: &Notes,
         policy: &Policy,
@@ -89,7 +89,7 @@ impl Changes {
     }
 
     /// Why `topics` must not move, if a user that the source denies would get access.
-    pub fn lost_denials(&self, topics: &[&str]) -> Option<String> {
+    pub(crate) fn lost_denials(&self, topics: &[&str]) -> Option<String> {
         let is_concerned =
             |acl: &&Acl| is_for_clients(acl) || topics.iter().any(|it| applies_to(acl, it));
         let lost = self.lost.iter().filter(is_concerned).map(|it| format!("'{}'", shown(it)));
@@ -98,7 +98,7 @@ impl Changes {
     }
 
     /// Changes the target. A copied ACL has its note for as long as it exists.
-    pub fn apply(&self, target: &mut Admin, notes: &mut Notes) -> Result<()> {
+    pub(crate) fn apply(&self, target: &mut Admin, notes: &mut Notes) -> Result<()> {
         for acls in self.added.chunks(ACLS_PER_REQUEST) {
             notes.write(target, acls.iter().map(|acl| (key(acl), Some(String::new()))))?;
             target.create_acls(acls).map_err(|it| it.during("cannot copy ACLs"))?;
@@ -113,7 +113,7 @@ impl Changes {
 }
 
 /// A line that names those `topics` which no ACL of either side lets a client write to.
-pub fn closed_topics(
+pub(crate) fn closed_topics(
     (source, target): (&mut Admin, &mut Admin),
     topics: &[&str],
 ) -> Result<Option<String>> {

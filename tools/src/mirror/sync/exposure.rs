@@ -16,7 +16,7 @@ use crate::mirror::dialog::some_of;
 
 /// The ACLs of a source with an authorizer, and of a target that allows what no ACL is about.
 #[derive(Debug)]
-pub struct Exposure {
+pub(crate) struct Exposure {
     theirs: BTreeSet<Acl>,
     /// Whether the source denies what no ACL is about.
     denies_by_default: bool,
@@ -27,7 +27,7 @@ pub struct Exposure {
 impl Exposure {
     /// `allows_everyone` is the target's `allow.everyone.if.no.acl.found`. Returns `None` if
     /// nothing can be exposed.
-    pub fn read(
+    pub(crate) fn read(
         (source, target): (&mut Admin, &mut Admin),
         allows_everyone: bool,
     ) -> Result<Option<Self>> {
@@ -55,12 +55,12 @@ impl Exposure {
     }
 
     /// Why a copy of `topic` must not get records.
-    pub fn of_topic(&self, topic: &str) -> Option<String> {
+    pub(crate) fn of_topic(&self, topic: &str) -> Option<String> {
         self.exposes(topic).then(|| self.explained("this topic would be open to everyone"))
     }
 
     /// Why `topics` must not move, with the groups and transactional IDs of their clients.
-    pub fn of_move(&self, topics: &[&str]) -> Option<String> {
+    pub(crate) fn of_move(&self, topics: &[&str]) -> Option<String> {
         let is_covered = |acl: &Acl| self.ours.iter().flatten().any(|it| covers(it, acl));
         let others = self.theirs.iter().filter(|it| is_for_clients(it) && !is_covered(it));
         let others = BTreeSet::from_iter(others.map(|Acl { kind, pattern, name, .. }| {

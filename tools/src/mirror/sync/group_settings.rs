@@ -55,7 +55,11 @@ fn configured(links: &mut Links) -> Result<Option<Vec<String>>> {
 
 /// The groups of `from` that have settings but do not exist yet, unless they have members in `to`.
 /// `links` lead to `from`.
-pub fn unstarted(links: &mut Links, from: &mut Admin, to: &mut Admin) -> Result<Vec<String>> {
+pub(crate) fn unstarted(
+    links: &mut Links,
+    from: &mut Admin,
+    to: &mut Admin,
+) -> Result<Vec<String>> {
     let mut ids = configured(links)?.unwrap_or_default();
     if !ids.is_empty() {
         let active =
@@ -69,7 +73,7 @@ pub fn unstarted(links: &mut Links, from: &mut Admin, to: &mut Admin) -> Result<
 
 /// Warnings about the share groups of `from` if the topics `names` move to `to`. `theirs` and
 /// `ours` are the groups of the two, and `links` lead to `from`.
-pub fn warnings(
+pub(crate) fn warnings(
     links: &mut Links,
     (from, to): (&mut Admin, &mut Admin),
     (theirs, ours): (&Groups, &Groups),

@@ -26,7 +26,7 @@ use crate::mirror::{
 const FRESH: Duration = Duration::from_millis(200);
 
 /// The groups of both clusters at one moment.
-pub struct Survey {
+pub(crate) struct Survey {
     pub theirs: Groups,
     pub ours: Groups,
     /// The partitions of the topics that have offsets, unless the source's topic is gone.
@@ -36,7 +36,7 @@ pub struct Survey {
 impl Survey {
     /// Reads the target first, so that another mirror cannot make it seem ahead. Without `notes`,
     /// no offset counts as the mirror's.
-    pub fn take(
+    pub(crate) fn take(
         (source, target): (&mut Admin, &mut Admin),
         (mirrors, notes): (&Mirrors, Option<&mut Notes>),
         (partitions, named): (&Partitions, &[String]),
@@ -63,7 +63,7 @@ impl Survey {
 
 /// Makes one pass. A group that fails does not hold up the others. `missed` gets a line for the
 /// groups that cannot be read, and `withheld` one for anything else that is not copied.
-pub fn copy(
+pub(crate) fn copy(
     (source, target): (&mut Admin, &mut Admin),
     (mirrors, mut notes): (&Mirrors, Option<&mut Notes>),
     (partitions, named): (&Partitions, &[String]),
@@ -112,7 +112,11 @@ fn has_moved_on(before: &Mirrors, now: &Mirrors, edits: &[Edit]) -> bool {
 
 /// Gives groups the settings that they have in the other cluster. Returns a line for each that is
 /// refused.
-pub fn copy_settings(from: &mut Admin, to: &mut Admin, ids: &[String]) -> Result<Vec<String>> {
+pub(crate) fn copy_settings(
+    from: &mut Admin,
+    to: &mut Admin,
+    ids: &[String],
+) -> Result<Vec<String>> {
     let mut lines = Vec::new();
     for id in ids {
         let group = Resource::Group(id.clone());
@@ -139,7 +143,7 @@ pub fn copy_settings(from: &mut Admin, to: &mut Admin, ids: &[String]) -> Result
 }
 
 /// The settings that are set on the group itself.
-pub fn own_settings(admin: &mut Admin, group: &Resource) -> Result<Vec<(String, String)>> {
+pub(crate) fn own_settings(admin: &mut Admin, group: &Resource) -> Result<Vec<(String, String)>> {
     let entries = admin.describe_configs(group, None)?.into_iter();
     let own = entries.filter(|it| it.source == ConfigSource::DynamicGroupConfig);
     Ok(own.filter_map(|it| Some((it.name, it.value?))).collect())

@@ -2,17 +2,17 @@
 
 mod acls;
 mod exposure;
-pub mod group_settings;
-pub mod groups;
-pub mod notes;
-pub mod offsets;
+pub(crate) mod group_settings;
+pub(crate) mod groups;
+pub(crate) mod notes;
+pub(crate) mod offsets;
 mod quotas;
-pub mod settings;
+pub(crate) mod settings;
 
 use std::collections::BTreeSet;
 
 use clap::Args;
-pub use exposure::Exposure;
+pub(crate) use exposure::Exposure;
 use millrace_net::client::{
     admin::{Admin, MirrorState, MirroredTopic, Mirrors},
     error::Result,
@@ -20,7 +20,7 @@ use millrace_net::client::{
     links::Links,
 };
 use notes::Notes;
-pub use settings::topic_settings;
+pub(crate) use settings::topic_settings;
 
 use super::{sides::Side, warnings::warn};
 
@@ -28,7 +28,7 @@ const KEPT: &str = "is kept although the source no longer has it, because client
 
 /// The flags that say what is copied beside the topics.
 #[derive(Clone, Debug, Args)]
-pub struct Scope {
+pub(crate) struct Scope {
     /// Group to ask the source for although it does not list it; repeat it for several
     #[arg(long, value_name = "ID")]
     group: Vec<String>,
@@ -41,15 +41,15 @@ pub struct Scope {
 }
 
 impl Scope {
-    pub fn groups(&self) -> &[String] {
+    pub(crate) fn groups(&self) -> &[String] {
         &self.group
     }
 
-    pub fn has_acls(&self) -> bool {
+    pub(crate) fn has_acls(&self) -> bool {
         !self.skip_acls
     }
 
-    pub fn has_quotas(&self) -> bool {
+    pub(crate) fn has_quotas(&self) -> bool {
         !self.skip_quotas
     }
 }
@@ -81,7 +81,7 @@ impl Policy {
 
 /// Makes the periodic passes, and warns once about each thing that it does not copy.
 #[derive(Debug)]
-pub struct Syncer {
+pub(crate) struct Syncer {
     scope: Scope,
     source_links: Links,
     /// The notes about the source with this cluster ID.
@@ -92,7 +92,7 @@ pub struct Syncer {
 }
 
 impl Syncer {
-    pub fn new(scope: Scope, source: &Side) -> Self {
+    pub(crate) fn new(scope: Scope, source: &Side) -> Self {
         Self {
             scope,
             source_links: source.links(),
@@ -102,13 +102,13 @@ impl Syncer {
         }
     }
 
-    pub fn misses_groups(&self) -> bool {
+    pub(crate) fn misses_groups(&self) -> bool {
         self.misses_groups
     }
 
     /// Makes one pass for those of `partitions` that are being copied. A part that fails does not
     /// keep the others from running.
-    pub fn pass(
+    pub(crate) fn pass(
         &mut self,
         source: &mut Admin,
         target: &mut Admin,
@@ -118,7 +118,7 @@ impl Syncer {
     }
 
     /// As [`Syncer::pass`], without the groups.
-    pub fn copy_settings(
+    pub(crate) fn copy_settings(
         &mut self,
         source: &mut Admin,
         target: &mut Admin,
@@ -200,7 +200,7 @@ fn copy_access(
 
 /// A line for each ACL and quota that a pass would not copy, and one for the `topics` that no
 /// client may use after the move. It changes nothing.
-pub fn withheld(
+pub(crate) fn withheld(
     (source, target): (&mut Admin, &mut Admin),
     scope: &Scope,
     topics: &[&str],
@@ -221,7 +221,7 @@ pub fn withheld(
 }
 
 /// Why `topics` must not move, if users would get access that the source denies them.
-pub fn lost_protection(
+pub(crate) fn lost_protection(
     (source, target): (&mut Admin, &mut Admin),
     scope: &Scope,
     topics: &[&str],
@@ -241,16 +241,16 @@ pub fn lost_protection(
 }
 
 /// The cluster's ID, which is empty if it has none.
-pub fn cluster_id(admin: &mut Admin) -> Result<String> {
+pub(crate) fn cluster_id(admin: &mut Admin) -> Result<String> {
     Ok(admin.metadata(Some(&[]))?.cluster_id.unwrap_or_default())
 }
 
 /// Whether `topic` was copied from that cluster.
-pub fn is_from(topic: &MirroredTopic, cluster_id: &str) -> bool {
+pub(crate) fn is_from(topic: &MirroredTopic, cluster_id: &str) -> bool {
     topic.mirror.source.as_ref().is_some_and(|it| it.cluster_id == cluster_id)
 }
 
 /// All partitions of topics with these names and partition counts.
-pub fn partitions_of<'a>(topics: impl Iterator<Item = (&'a str, i32)>) -> Partitions {
+pub(crate) fn partitions_of<'a>(topics: impl Iterator<Item = (&'a str, i32)>) -> Partitions {
     topics.flat_map(|(name, count)| (0..count).map(move |index| (name.into(), index))).collect()
 }

@@ -16,13 +16,13 @@ use millrace_net::wire::ErrorCode;
 use crate::groups::now_ms;
 
 /// The topic of the notes. The names of the mirror's own groups start with it.
-pub const TOPIC: &str = "__millrace_mirror";
+pub(crate) const TOPIC: &str = "__millrace_mirror";
 
 const NOTES_PER_BATCH: usize = 200;
 
 /// The notes about one source cluster.
 #[derive(Clone, Debug)]
-pub struct Notes {
+pub(crate) struct Notes {
     /// The start of each record's key.
     prefix: String,
     values: BTreeMap<String, String>,
@@ -32,14 +32,14 @@ pub struct Notes {
 
 impl Notes {
     /// Reads the notes about the cluster `source_id`.
-    pub fn read(target: &mut Admin, source_id: &str) -> Result<Self> {
+    pub(crate) fn read(target: &mut Admin, source_id: &str) -> Result<Self> {
         let prefix = format!("{source_id} ");
         let mut notes = Self { prefix, values: BTreeMap::new(), position: None };
         notes.refresh(target).map(|()| notes)
     }
 
     /// Reads what was written since the last read.
-    pub fn refresh(&mut self, target: &mut Admin) -> Result<()> {
+    pub(crate) fn refresh(&mut self, target: &mut Admin) -> Result<()> {
         let described = target.fresh_metadata(Some(&[TOPIC]))?.topics.remove(TOPIC);
         if described.as_ref().and_then(|it| it.failure()).is_some_and(|it| it.is_unknown_topic()) {
             // A broker may not know the topic yet that this process has created.
@@ -67,12 +67,12 @@ impl Notes {
     }
 
     /// The note with this key.
-    pub fn get(&self, key: &str) -> Option<&str> {
+    pub(crate) fn get(&self, key: &str) -> Option<&str> {
         self.values.get(key).map(String::as_str)
     }
 
     /// Stores notes durably. A value of `None` removes the note.
-    pub fn write(
+    pub(crate) fn write(
         &mut self,
         target: &mut Admin,
         notes: impl IntoIterator<Item = (String, Option<String>)>,

@@ -25,18 +25,18 @@ use crate::mirror::{
 
 /// The groups to ask for by name if no broker lists them. No broker lists a group while its
 /// coordinator moves, and some products list only groups with members.
-pub type Known = BTreeMap<String, GroupKind>;
+pub(crate) type Known = BTreeMap<String, GroupKind>;
 
 /// How much a survey finds out.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Depth {
+pub(crate) enum Depth {
     Offsets,
     /// Also which groups read the partitions, or have a transaction with their offsets.
     Readers,
 }
 
 /// The groups with these names, and those of `groups` that have offsets.
-pub fn known(named: &[String], groups: &Groups) -> Known {
+pub(crate) fn known(named: &[String], groups: &Groups) -> Known {
     let named = named.iter().map(|id| (id.clone(), GroupKind::Consumer));
     let seen = groups.iter().filter(|it| !it.1.offsets.is_empty());
     named.chain(seen.map(|(id, it)| (id.clone(), it.kind))).collect_map()
@@ -44,7 +44,7 @@ pub fn known(named: &[String], groups: &Groups) -> Known {
 
 /// Fails at once if some groups have no coordinator. A listing would first wait for its timeout,
 /// and hold up the rest of a pass.
-pub fn require_coordinators(admin: &mut Admin) -> Result<()> {
+pub(crate) fn require_coordinators(admin: &mut Admin) -> Result<()> {
     const TOPIC: &str = "__consumer_offsets";
     // Kafka before 2.8 creates the topic if it is asked for by name.
     let cluster = admin.fresh_metadata(None)?;
@@ -55,7 +55,7 @@ pub fn require_coordinators(admin: &mut Admin) -> Result<()> {
 
 /// The users' groups, with their offsets in `partitions` only. It fails unless all groups have a
 /// coordinator.
-pub fn survey(
+pub(crate) fn survey(
     admin: &mut Admin,
     partitions: &Partitions,
     known: &Known,
@@ -165,7 +165,7 @@ fn find_members(
 }
 
 /// A line for each sign that the source's list of groups is incomplete.
-pub fn doubts(groups: &Groups, named: &[String]) -> Vec<String> {
+pub(crate) fn doubts(groups: &Groups, named: &[String]) -> Vec<String> {
     let has_offsets = |id: &String| groups.get(id).is_some_and(|it| !it.offsets.is_empty());
     let hidden =
         groups.iter().find(|(id, it)| !it.is_listed && has_offsets(id) && !named.contains(id));
@@ -186,7 +186,7 @@ fn note_key(mirrors: &Mirrors, id: &str, (topic, index): &Key) -> Option<String>
 }
 
 /// Marks the offsets that the mirror has written. The notes must be newer than `groups`.
-pub fn mark_copied(groups: &mut Groups, notes: &Notes, mirrors: &Mirrors) {
+pub(crate) fn mark_copied(groups: &mut Groups, notes: &Notes, mirrors: &Mirrors) {
     for (id, group) in groups {
         let copied = group.offsets.iter().filter(|(key, it)| {
             let note = note_key(mirrors, id, key).and_then(|key| notes.get(&key));
@@ -198,7 +198,7 @@ pub fn mark_copied(groups: &mut Groups, notes: &Notes, mirrors: &Mirrors) {
 }
 
 /// Notes the offsets that `edits` will write.
-pub fn claim(
+pub(crate) fn claim(
     target: &mut Admin,
     notes: &mut Notes,
     mirrors: &Mirrors,
@@ -213,7 +213,7 @@ pub fn claim(
 }
 
 /// Applies `edit` to a group without members. Fails if any part of it is rejected.
-pub fn apply(admin: &mut Admin, edit: &Edit) -> Result<()> {
+pub(crate) fn apply(admin: &mut Admin, edit: &Edit) -> Result<()> {
     commit(admin, edit, &edit.commits)?;
     if edit.deletions.is_empty() {
         return Ok(());
@@ -238,7 +238,7 @@ pub fn apply(admin: &mut Admin, edit: &Edit) -> Result<()> {
 }
 
 /// As [`apply`], but a group that has got members is left alone.
-pub fn apply_unless_joined(admin: &mut Admin, edit: &Edit) -> Result<()> {
+pub(crate) fn apply_unless_joined(admin: &mut Admin, edit: &Edit) -> Result<()> {
     use ErrorCode::{GroupSubscribedToTopic, NonEmptyGroup, UnknownMemberId};
     match apply(admin, edit) {
         Err(it)
@@ -251,7 +251,7 @@ pub fn apply_unless_joined(admin: &mut Admin, edit: &Edit) -> Result<()> {
 }
 
 /// Whether the offsets that `edit` changes are still those that it was planned for.
-pub fn is_current(admin: &mut Admin, edit: &Edit) -> Result<bool> {
+pub(crate) fn is_current(admin: &mut Admin, edit: &Edit) -> Result<bool> {
     let found = admin.survey_group(&edit.id, edit.kind, false)?.offsets;
     let mut keys = edit.commits.keys().chain(&edit.deletions);
     Ok(keys.all(|key| found.get(key).filter(|it| it.offset >= 0) == edit.before.get(key)))

@@ -23,11 +23,11 @@ struct Quota {
 
 /// What it takes to give the target the source's quotas, by the key of each one's note.
 #[derive(Debug)]
-pub struct Changes(BTreeMap<String, Quota>);
+pub(crate) struct Changes(BTreeMap<String, Quota>);
 
 impl Changes {
     /// Compares the two sides. Adds a line to `withheld` for each difference that will remain.
-    pub fn find(
+    pub(crate) fn find(
         (source, target): (&mut Admin, &mut Admin),
         notes: &Notes,
         policy: &Policy,
@@ -63,7 +63,7 @@ impl Changes {
     }
 
     /// Changes the target. Adds a line to `withheld` for each quota that it finds invalid.
-    pub fn apply(
+    pub(crate) fn apply(
         self,
         target: &mut Admin,
         notes: &mut Notes,

@@ -14,28 +14,28 @@ use millrace_net::{
 use crate::mirror::replicas;
 
 /// The setting with which a cut-over fences a topic of Kafka.
-pub const SIZE_LIMIT: &str = "max.message.bytes";
+pub(crate) const SIZE_LIMIT: &str = "max.message.bytes";
 
 /// A fence may change this setting too, so that of a fenced topic is never copied.
-pub const COMPRESSION: &str = "compression.type";
+pub(crate) const COMPRESSION: &str = "compression.type";
 
 /// It is copied if that raises it, and the copy has all replicas of the source.
-pub const MIN_ISR: &str = "min.insync.replicas";
+pub(crate) const MIN_ISR: &str = "min.insync.replicas";
 
 /// Whether share groups may write dead letters to the topic.
-pub const DEAD_LETTERS: &str = "errors.deadletterqueue.group.enable";
+pub(crate) const DEAD_LETTERS: &str = "errors.deadletterqueue.group.enable";
 
 /// The size of a transaction marker's batch. A limit up to this is a fence, and is never copied.
-pub const MARKER_BYTES: i64 = 78;
+pub(crate) const MARKER_BYTES: i64 = 78;
 
 /// Before Kafka 3.6, this one setting limits timestamps in both directions.
-pub const TIMESTAMP_DIFFERENCE: &str = "message.timestamp.difference.max.ms";
+pub(crate) const TIMESTAMP_DIFFERENCE: &str = "message.timestamp.difference.max.ms";
 
 /// Settings by topic, as names and values.
-pub type TopicSettings = BTreeMap<String, Vec<(String, String)>>;
+pub(crate) type TopicSettings = BTreeMap<String, Vec<(String, String)>>;
 
 /// The settings to create each topic with. A topic that does not exist has no entry.
-pub fn topic_settings(source: &mut Admin, topics: &[&str]) -> Result<TopicSettings> {
+pub(crate) fn topic_settings(source: &mut Admin, topics: &[&str]) -> Result<TopicSettings> {
     let names = [PORTABLE_SETTINGS, &[TIMESTAMP_DIFFERENCE, DEAD_LETTERS]].concat();
     let mut settings = TopicSettings::new();
     for (topic, entries) in source.topic_configs(topics, Some(&names), None)? {
@@ -49,7 +49,7 @@ pub fn topic_settings(source: &mut Admin, topics: &[&str]) -> Result<TopicSettin
 }
 
 /// Gives the target's topics the source's effective settings.
-pub fn copy(source: &mut Admin, target: &mut Admin, topics: &[&str]) -> Result<()> {
+pub(crate) fn copy(source: &mut Admin, target: &mut Admin, topics: &[&str]) -> Result<()> {
     let current = topic_settings(target, topics)?;
     let mut changes = Vec::new();
     for (topic, mut wanted) in topic_settings(source, topics)? {
@@ -63,7 +63,7 @@ pub fn copy(source: &mut Admin, target: &mut Admin, topics: &[&str]) -> Result<(
 }
 
 /// Raises `min.insync.replicas` to the source's. Returns lines about the copies that lack replicas.
-pub fn copy_replication(
+pub(crate) fn copy_replication(
     source: &mut Admin,
     target: &mut Admin,
     topics: &[&str],
@@ -91,7 +91,7 @@ fn minimums(admin: &mut Admin, topics: &[&str]) -> Result<BTreeMap<String, i32>>
 }
 
 /// Those of Kafka's `topics` that store new records in the message format v0 or v1.
-pub fn with_old_format(kafka: &mut Admin, topics: &[&str]) -> Result<BTreeSet<String>> {
+pub(crate) fn with_old_format(kafka: &mut Admin, topics: &[&str]) -> Result<BTreeSet<String>> {
     const FORMAT: &str = "message.format.version";
     let is_below = |entry: &ConfigEntry, name: &str, limit: [u32; 2]| {
         let mut numbers = entry.value.iter().flat_map(|it| it.split(['.', '-'])).map(str::parse);
@@ -112,12 +112,12 @@ pub fn with_old_format(kafka: &mut Admin, topics: &[&str]) -> Result<BTreeSet<St
 }
 
 /// Whether this value of [`SIZE_LIMIT`] is a fence.
-pub fn is_fence(value: &str) -> bool {
+pub(crate) fn is_fence(value: &str) -> bool {
     value.parse().is_ok_and(|bytes: i64| bytes <= MARKER_BYTES)
 }
 
 /// A line for each setting of a topic that the copy will not have, or will have with another value.
-pub fn left_out(entries: &[ConfigEntry]) -> Vec<String> {
+pub(crate) fn left_out(entries: &[ConfigEntry]) -> Vec<String> {
     let describe = |entry: &ConfigEntry| {
         let (name, value) = (entry.name.as_str(), entry.value.as_deref()?);
         if !PORTABLE_SETTINGS.contains(&name) {

@@ -26,24 +26,24 @@ const ROUNDS: usize = 3;
 type Last = Option<(i64, bool)>;
 
 /// The first difference, or else the number of keys that cannot be compared.
-pub type Verdict = std::result::Result<usize, String>;
+pub(crate) type Verdict = std::result::Result<usize, String>;
 
 /// The keys whose last record may be on one side only. If they are too many, it narrows its range
 /// of key hashes, and leaves the others to another pass.
 #[derive(Debug)]
-pub struct Suspects {
+pub(crate) struct Suspects {
     keys: BTreeMap<u64, [Last; 2]>,
     hashes: RangeInclusive<u64>,
     keys_max: usize,
 }
 
 impl Suspects {
-    pub fn new(keys_max: usize) -> Self {
+    pub(crate) fn new(keys_max: usize) -> Self {
         Self { keys: BTreeMap::new(), hashes: 0..=u64::MAX, keys_max }
     }
 
     /// Takes the records in the order of their offsets.
-    pub fn observe(&mut self, record: &Digest, is_on_both: bool) {
+    pub(crate) fn observe(&mut self, record: &Digest, is_on_both: bool) {
         match record.key {
             Some(key) if !is_on_both => self.add(key),
             // A record of a transaction may be aborted, and then replaces nothing.
@@ -64,7 +64,7 @@ impl Suspects {
     }
 
     /// An empty set for the keys that this one had to leave out.
-    pub fn remainder(&self) -> Option<Self> {
+    pub(crate) fn remainder(&self) -> Option<Self> {
         Some(Self {
             hashes: self.hashes.end().checked_add(1)?..=u64::MAX,
             ..Self::new(self.keys_max)
@@ -74,7 +74,7 @@ impl Suspects {
     /// Reads the committed records of both sides, and returns the first difference in `range`, or
     /// else the number of keys that cannot be compared. The target may have removed the tombstones
     /// that it has got since the offset `expired_from`.
-    pub fn compare(
+    pub(crate) fn compare(
         mut self,
         admins: &mut [Admin; 2],
         key: &Key,

@@ -17,7 +17,7 @@ use millrace_net::client::{
     group::Partitions,
 };
 use verifier::Cut;
-pub use verifier::compare;
+pub(crate) use verifier::compare;
 
 use super::{
     checkpoints::{self, Key},
@@ -38,7 +38,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Read both clusters and compare their records
 #[derive(Debug, Args)]
-pub struct Verify {
+pub(crate) struct Verify {
     #[command(flatten)]
     sides: SideFlags,
     #[command(flatten)]
@@ -62,7 +62,7 @@ struct Report {
 
 impl Verify {
     /// Fails if any selected partition differs.
-    pub fn run(self) -> Outcome {
+    pub(crate) fn run(self) -> Outcome {
         let (sides, selection) = (self.sides.sides()?, self.topics.selection()?);
         let (mut source, mut target) = (sides.source.admin()?, sides.target.admin()?);
         require_support(&mut target)?;

@@ -43,7 +43,7 @@ type Results = BTreeMap<Key, std::result::Result<Findings, String>>;
 
 /// Where a partition was cut over.
 #[derive(Clone, Copy, Debug)]
-pub struct Cut {
+pub(crate) struct Cut {
     pub offset: i64,
     /// When a mirror last read the source, or 0 if that is unknown.
     pub seen_ms: i64,
@@ -51,7 +51,7 @@ pub struct Cut {
 
 /// What a comparison has found, by partition.
 #[derive(Debug, Default)]
-pub struct Compared {
+pub(crate) struct Compared {
     /// The first difference.
     pub differences: BTreeMap<Key, String>,
     /// The number of keys that the target may have deleted after the cut-over.
@@ -60,7 +60,7 @@ pub struct Compared {
 
 /// Compares each partition within its range. Offsets that either side has deleted are skipped. In a
 /// compacted topic, a record may be missing unless it is its key's last value.
-pub fn compare(
+pub(crate) fn compare(
     sides: &Sides,
     ranges: &BTreeMap<Key, Range<i64>>,
     cuts: &BTreeMap<Key, Cut>,

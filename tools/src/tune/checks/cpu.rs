@@ -19,7 +19,7 @@ const CLOCK_SOURCES: &str = "/sys/devices/system/clocksource/clocksource0/availa
 const POOR_CLOCK_SOURCES: [&str; 5] = ["hpet", "acpi_pm", "pit", "jiffies", "refined-jiffies"];
 
 /// One finding for the governors of all CPUs.
-pub fn governor(host: &Host) -> Finding {
+pub(crate) fn governor(host: &Host) -> Finding {
     let reason = "Other governors lower the frequency of an idle CPU, so the first requests after \
                   a pause are slow. This one uses more power.";
     let finding = Finding::new("cpu-governor", PERFORMANCE, reason);
@@ -55,7 +55,7 @@ pub fn governor(host: &Host) -> Finding {
 }
 
 /// The clock source.
-pub fn clock_source(host: &Host) -> Finding {
+pub(crate) fn clock_source(host: &Host) -> Finding {
     let reason = "The broker reads the clock for every request. That is cheap with the CPU's \
                   counter or a hypervisor's clock, and slow with hpet or acpi_pm. If tsc is not \
                   offered, the kernel log says why.";

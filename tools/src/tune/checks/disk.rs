@@ -13,7 +13,7 @@ const WRITE_BACK: &str = "write back";
 
 /// The findings about `device`. A device on top of others leaves the scheduling to those, unless
 /// it queues requests itself, as dm-multipath does.
-pub fn check(host: &Host, device: &BlockDevice) -> Vec<Finding> {
+pub(crate) fn check(host: &Host, device: &BlockDevice) -> Vec<Finding> {
     let has_queues = host.resolve(device.directory().join("mq")).is_ok();
     let scheduler = (has_queues || device.lower(host).is_empty()).then(|| scheduler(host, device));
     scheduler.into_iter().chain([write_cache(host, device)]).collect()
@@ -64,7 +64,7 @@ fn write_cache(host: &Host, device: &BlockDevice) -> Finding {
 }
 
 /// What a commit costs on `device`, and the caps that the broker will assume for it.
-pub fn costs(host: &Host, config: &BrokerConfig, device: &BlockDevice) -> Finding {
+pub(crate) fn costs(host: &Host, config: &BrokerConfig, device: &BlockDevice) -> Finding {
     let reason = "The broker writes small batches twice while the device has room, and once when \
                   it is full. It learns the device's caps under load, and shows them as \
                   millrace_disk_bandwidth_bytes_per_second and \

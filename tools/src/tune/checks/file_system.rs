@@ -35,7 +35,7 @@ const OPTIONS: [(&[&str], Status, &str, &str); 5] = [
 ];
 
 /// The findings about `mount`.
-pub fn check(mount: &Mount) -> Vec<Finding> {
+pub(crate) fn check(mount: &Mount) -> Vec<Finding> {
     let findings = std::iter::once(kind(&mount.kind)).chain(options(mount));
     findings.map(|finding| finding.about(mount.point.to_string_lossy())).collect()
 }

@@ -26,7 +26,7 @@ use crate::{
 };
 
 /// The fsync latency in `directory`, a resolved path.
-pub fn check(host: &Host, directory: &Path) -> Finding {
+pub(crate) fn check(host: &Host, directory: &Path) -> Finding {
     let reason = "A produce request waits for at least one fsync. This is the time to write 4 KiB \
                   and flush it. Other load on the disk adds to it.";
     let recommended = format!("p99 of at most {} ms", FSYNC_SLOW.as_millis());

@@ -14,7 +14,7 @@ const CPUS: &str = "/sys/devices/system/cpu";
 const LATENCY_LIMIT: &str = "/dev/cpu_dma_latency";
 
 /// One finding for the deepest idle state of the broker's CPUs.
-pub fn check(host: &Host, config: &BrokerConfig) -> Finding {
+pub(crate) fn check(host: &Host, config: &BrokerConfig) -> Finding {
     let reason = "A request for a sleeping shard waits until its CPU has woken. `cpupower idle-set \
                   -D 21` or tuned's latency-performance profile turns the deep states off. That \
                   uses more power and can lower turbo frequencies, so apply does not do it.";

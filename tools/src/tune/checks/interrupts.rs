@@ -35,7 +35,7 @@ struct Interrupt {
 }
 
 /// The findings about irqbalance, each network card, and each disk among `devices`.
-pub fn check(host: &Host, config: &BrokerConfig, devices: &[BlockDevice]) -> Vec<Finding> {
+pub(crate) fn check(host: &Host, config: &BrokerConfig, devices: &[BlockDevice]) -> Vec<Finding> {
     let is_balanced = host.is_running("irqbalance");
     let mut findings = vec![irqbalance(is_balanced)];
     findings.extend(network_cards(host, config, is_balanced));

@@ -9,7 +9,7 @@ use crate::tune::{
 const SWAPS: &str = "/proc/swaps";
 
 /// The findings about memory.
-pub fn check(host: &Host) -> [Finding; 4] {
+pub(crate) fn check(host: &Host) -> [Finding; 4] {
     let tuning = |finding: Finding, tunable: Tunable, fine: &[&str]| {
         let current = tunable.read(host);
         finding.tuning(tunable, current, |value| fine.contains(&value))

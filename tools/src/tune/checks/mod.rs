@@ -21,14 +21,14 @@ use super::{
 };
 
 /// The check that says which devices are under a data directory.
-pub const DATA_DIRECTORY: &str = "data-directory";
+pub(crate) const DATA_DIRECTORY: &str = "data-directory";
 
 /// The check for a daemon that writes the same settings as `apply`.
-pub const TUNED: &str = "tuned";
+pub(crate) const TUNED: &str = "tuned";
 
 /// How far the checks go.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Depth {
+pub(crate) enum Depth {
     /// Only read files.
     Read,
     /// Also create an io_uring and measure fsync latency.
@@ -36,7 +36,7 @@ pub enum Depth {
 }
 
 /// The findings for a broker with the settings `config` on `host`.
-pub fn run(host: &Host, config: &BrokerConfig, depth: Depth) -> Vec<Finding> {
+pub(crate) fn run(host: &Host, config: &BrokerConfig, depth: Depth) -> Vec<Finding> {
     let mut findings =
         vec![tuned(host), cpu::governor(host), idle::check(host, config), cpu::clock_source(host)];
     findings.extend(memory::check(host));

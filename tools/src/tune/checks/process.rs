@@ -15,7 +15,7 @@ use crate::tune::{
 const LIMITS: &str = "/proc/self/limits";
 
 /// The limits of this process, which a broker started in the same way would have.
-pub fn limits(host: &Host, config: &BrokerConfig) -> [Finding; 3] {
+pub(crate) fn limits(host: &Host, config: &BrokerConfig) -> [Finding; 3] {
     let files = "Each connection needs a descriptor, and each partition several. This is the hard \
                  limit of this shell; a service takes its own from LimitNOFILE=.";
     let locked = "Some kernels count each shard's io_uring as locked memory, in bytes. This is \
@@ -61,7 +61,7 @@ fn listen_backlog(host: &Host, wanted: i32) -> Finding {
 }
 
 /// Creates a ring as the broker does at startup. This asks the running kernel, also with `--root`.
-pub fn io_uring(host: &Host) -> Finding {
+pub(crate) fn io_uring(host: &Host) -> Finding {
     let reason = "The broker is fastest with io_uring. It needs multishot receives (Linux 6.0), \
                   and saves CPU time with deferred task work (Linux 6.1).";
     let finding = Finding::new("io-uring", "allowed, on Linux 6.1 or newer", reason);

@@ -9,7 +9,7 @@ use crate::tune::{
 };
 
 /// Checks the cap on each size that is set, and otherwise the limit of the automatic size.
-pub fn check(host: &Host, config: &BrokerConfig) -> [Finding; 2] {
+pub(crate) fn check(host: &Host, config: &BrokerConfig) -> [Finding; 2] {
     let sizes = config.socket_buffers();
     let receive_bytes = sizes.receive_bytes.max(sizes.replica_receive_bytes);
     [

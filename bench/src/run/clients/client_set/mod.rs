@@ -16,7 +16,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use millrace_net::client::{
+use millrace_client::{
     error::{ClientError, Result},
     keep_on,
 };
@@ -50,7 +50,7 @@ const RECORDERS: u32 = 8;
 const WORK_CREDIT: Duration = Duration::from_millis(1);
 
 /// The clients of one process, local or remote. Each load calls these methods in order.
-pub trait ClientSet {
+pub(crate) trait ClientSet {
     /// Connects its clients of `job`; returns what client its producers are, if it has any.
     fn prepare(&mut self, job: &Job, place: SetPosition) -> Result<Option<String>>;
     /// Lets the load begin `at`, which is a little ahead.
@@ -93,14 +93,14 @@ pub trait ClientSet {
 
 /// The two steps in which a member of a group is replaced.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
-pub enum Replacement {
+pub(crate) enum Replacement {
     StartNew,
     StopOld,
 }
 
 /// The acknowledgements so far. It is small, because the producers wait while it is copied.
 #[derive(Clone, Default, Serialize, Deserialize)]
-pub struct Checkpoint {
+pub(crate) struct Checkpoint {
     latency: Distribution,
     /// Empty unless the job is live.
     end_to_end: Distribution,
@@ -109,19 +109,19 @@ pub struct Checkpoint {
 }
 
 impl Checkpoint {
-    pub fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.latency.count() == 0
     }
 
-    pub fn ack_latency(&self) -> &Distribution {
+    pub(crate) fn ack_latency(&self) -> &Distribution {
         &self.latency
     }
 
-    pub fn end_to_end_latency(&self) -> &Distribution {
+    pub(crate) fn end_to_end_latency(&self) -> &Distribution {
         &self.end_to_end
     }
 
-    pub fn into_results(self) -> ClientResults {
+    pub(crate) fn into_results(self) -> ClientResults {
         let mut results = ClientResults::default();
         let second = |acknowledged| SecondOfAcks { latencies: Default::default(), acknowledged };
         results.handed.counted = self.latency.count();
@@ -133,35 +133,35 @@ impl Checkpoint {
 
 /// How far a load is; the warm-up counts here.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub struct Status {
+pub(crate) struct Status {
     /// Whether a record's fate is open.
-    pub is_producing: bool,
+    pub(crate) is_producing: bool,
     /// Whether a consumer is left that has not failed.
-    pub is_reading: bool,
+    pub(crate) is_reading: bool,
     /// Whether a consumer has failed.
-    pub has_failed_reader: bool,
+    pub(crate) has_failed_reader: bool,
     /// Records acknowledged.
-    pub acknowledged: u64,
+    pub(crate) acknowledged: u64,
     /// Different records that each subscription got, added up.
-    pub delivered: u64,
+    pub(crate) delivered: u64,
     /// What its processes have used.
-    pub usage: Usage,
+    pub(crate) usage: Usage,
 }
 
 /// What a client set recorded during one load.
 #[derive(Debug, Default, Serialize, Deserialize)]
-pub struct ClientResults {
+pub(crate) struct ClientResults {
     /// What was handed over.
-    pub handed: Handed,
+    pub(crate) handed: Handed,
     /// What was acknowledged.
-    pub acks: Acknowledgements,
+    pub(crate) acks: Acknowledgements,
     /// What each reader got, with the number of its subscription.
-    pub read: Vec<(usize, Read)>,
+    pub(crate) read: Vec<(usize, Read)>,
 }
 
 /// The client set of this process.
 #[derive(Default)]
-pub struct Local {
+pub(crate) struct Local {
     processes: Processes,
     records: Cache,
     load: Option<Load>,
@@ -209,11 +209,11 @@ type Ready = SyncSender<Result<Option<String>>>;
 
 impl Local {
     /// One whose native producers run on this CPU alone, if one is given.
-    pub fn producing_on(producer_cpu: Option<usize>) -> Self {
+    pub(crate) fn producing_on(producer_cpu: Option<usize>) -> Self {
         Self { producer_cpu, ..Self::default() }
     }
 
-    pub fn checkpoint(&self) -> Result<Checkpoint> {
+    pub(crate) fn checkpoint(&self) -> Result<Checkpoint> {
         let shared = &self.load()?.shared;
         let end_to_end = shared.end_to_end.lock().unwrap_or_else(PoisonError::into_inner).clone();
         let mut all = Checkpoint { end_to_end, ..Checkpoint::default() };

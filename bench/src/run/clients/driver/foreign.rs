@@ -7,7 +7,7 @@ use std::{
     time::Duration,
 };
 
-use millrace_net::client::error::{ClientError, Kind, Result};
+use millrace_client::error::{ClientError, Kind, Result};
 
 use super::{
     Consuming, Equipment, Process, Producing,
@@ -41,7 +41,7 @@ const CANCEL_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 const READ_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// The connection to it; dropping that ends a consumer.
-pub struct Client {
+pub(crate) struct Client {
     name: String,
     run: u32,
     /// The number of the topic that a consumer reads.
@@ -54,7 +54,7 @@ pub struct Client {
 
 impl Client {
     /// Has producer `number` connect.
-    pub fn producer(with: Equipment<'_>, process: &Process, number: u32) -> Result<Self> {
+    pub(crate) fn producer(with: Equipment<'_>, process: &Process, number: u32) -> Result<Self> {
         let (job, scenario) = (with.job, &with.job.scenario);
         let stamp = Stamp { producer: number, sequence: 0, due: Duration::ZERO }.encode(job.run);
         let end = if scenario.mode == Mode::Saturate { scenario.end() } else { Duration::ZERO };
@@ -72,7 +72,7 @@ impl Client {
     }
 
     /// Has a consumer of these partitions, from these offsets on, connect.
-    pub fn consumer(
+    pub(crate) fn consumer(
         with: Equipment<'_>,
         process: &Process,
         subscription: usize,

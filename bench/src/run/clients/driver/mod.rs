@@ -13,7 +13,7 @@ mod transactional;
 
 use std::sync::Arc;
 
-use millrace_net::client::error::{ClientError, Result};
+use millrace_client::error::{ClientError, Result};
 
 use super::{consumers::Arrival, producers::Share};
 use crate::{
@@ -25,20 +25,20 @@ use crate::{
     scenario::Driver,
 };
 
-pub use process::{Process, Processes, build, unavailable};
-pub use settings::producer_settings;
+pub(crate) use process::{Process, Processes, build, unavailable};
+pub(crate) use settings::producer_settings;
 
 /// What a client of a load is made from.
 #[derive(Clone, Copy)]
-pub struct Equipment<'e> {
-    pub job: &'e Job,
-    pub records: &'e Arc<Records>,
+pub(crate) struct Equipment<'e> {
+    pub(crate) job: &'e Job,
+    pub(crate) records: &'e Arc<Records>,
     /// The process of another client library, or `None` for the native one.
-    pub process: Option<&'e Process>,
+    pub(crate) process: Option<&'e Process>,
 }
 
 /// A producer that is connected.
-pub trait Producing {
+pub(crate) trait Producing {
     /// What client it is, for the manifest.
     fn client(&self) -> String;
     /// Sends its share and waits for the fate of each record; fails when it takes no more.
@@ -46,7 +46,7 @@ pub trait Producing {
 }
 
 /// A consumer that stands where the topic ended before the load.
-pub trait Consuming {
+pub(crate) trait Consuming {
     /// Adds the next records of the run to `arrivals`; none if none came for a tenth of a second.
     fn poll(&mut self, clock: Clock, arrivals: &mut Vec<Arrival>) -> Result<()>;
     /// Adds the records that it has consumed and no poll has returned. It is dropped next.
@@ -60,12 +60,12 @@ pub trait Consuming {
 
 /// The cause, if `error` says that `driver` could not be built or started. A worker sends only the
 /// text of an error.
-pub fn why_unavailable(driver: Driver, error: &ClientError) -> Option<String> {
+pub(crate) fn why_unavailable(driver: Driver, error: &ClientError) -> Option<String> {
     Some(error.to_string().split_once(&format!("--driver {driver}: "))?.1.to_owned())
 }
 
 /// Connects producer `number`.
-pub fn producer(with: Equipment<'_>, number: u32) -> Result<Box<dyn Producing>> {
+pub(crate) fn producer(with: Equipment<'_>, number: u32) -> Result<Box<dyn Producing>> {
     Ok(match with.process {
         Some(process) => Box::new(foreign::Client::producer(with, process, number)?),
         None if with.job.scenario.has_transactions() => {
@@ -76,7 +76,7 @@ pub fn producer(with: Equipment<'_>, number: u32) -> Result<Box<dyn Producing>> 
 }
 
 /// Connects a consumer of these partitions from these offsets on.
-pub fn consumer(
+pub(crate) fn consumer(
     with: Equipment<'_>,
     subscription: usize,
     parts: &[TopicPart],

@@ -6,7 +6,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use millrace_net::client::{
+use millrace_client::{
     consumer::Consumer,
     error::{ClientError, Result},
     producer::DirectProducer,
@@ -33,7 +33,7 @@ pub(super) const POLL: Duration = Duration::from_millis(100);
 const UNATTENDED_MAX: Duration = Duration::from_micros(100);
 
 /// Our producer; the ticket of a record is its stamp and when it was handed over.
-pub struct Writer {
+pub(crate) struct Writer {
     producer: DirectProducer<(Stamp, Duration)>,
     stamper: Stamper,
     /// It replaces the stamper in a load without stamps.
@@ -42,7 +42,10 @@ pub struct Writer {
 }
 
 /// Connects producer `number`.
-pub fn producer(Equipment { job, records, .. }: Equipment<'_>, number: u32) -> Result<Writer> {
+pub(crate) fn producer(
+    Equipment { job, records, .. }: Equipment<'_>,
+    number: u32,
+) -> Result<Writer> {
     let own = job.local.application.clone().map(|it| OwnRecords::new(it, records.clone()));
     if job.scenario.has_own_records() && own.is_none() {
         return Err(ClientError::invalid(
@@ -142,7 +145,7 @@ impl Writer {
 }
 
 /// Our consumer.
-pub struct Reader {
+pub(crate) struct Reader {
     /// `None` only after it has been closed.
     consumer: Option<Consumer>,
     /// Records that came while it was joining its group.
@@ -157,7 +160,7 @@ pub struct Reader {
 
 impl Reader {
     /// Connects one that reads these partitions from these offsets on.
-    pub fn connect(job: &Job, subscription: usize, parts: &[TopicPart]) -> Result<Self> {
+    pub(crate) fn connect(job: &Job, subscription: usize, parts: &[TopicPart]) -> Result<Self> {
         let security = job.scenario.consumer_security().build()?;
         let mut config = job.scenario.consumer(&job.servers)?;
         config.allow_auto_create_topics = false;

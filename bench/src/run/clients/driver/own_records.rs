@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use millrace_net::client::error::Result;
+use millrace_client::error::Result;
 
 use crate::{
     payload::Stamp,
@@ -11,7 +11,7 @@ use crate::{
     templates::Record,
 };
 
-pub struct OwnRecords {
+pub(crate) struct OwnRecords {
     application: Arc<Application>,
     /// The keys and values for which the load has no template.
     records: Arc<Records>,
@@ -20,12 +20,12 @@ pub struct OwnRecords {
 }
 
 impl OwnRecords {
-    pub fn new(application: Arc<Application>, records: Arc<Records>) -> Self {
+    pub(crate) fn new(application: Arc<Application>, records: Arc<Records>) -> Self {
         Self { application, records, record: Record::default(), key: None }
     }
 
     /// Makes the record of `stamp`, and returns the bytes of its own key and its value.
-    pub fn make(&mut self, stamp: Stamp) -> Result<usize> {
+    pub(crate) fn make(&mut self, stamp: Stamp) -> Result<usize> {
         self.application.make(stamp, &mut self.record)?;
         self.key = self.records.key(stamp).map(u64::to_be_bytes);
         Ok(self.record.key().unwrap_or_default().len() + self.value(stamp).len())
@@ -36,7 +36,7 @@ impl OwnRecords {
     }
 
     /// The key, the value and the headers of the record that was made last.
-    pub fn record(&self, stamp: Stamp) -> (Option<&[u8]>, &[u8], Vec<Header<'_>>) {
+    pub(crate) fn record(&self, stamp: Stamp) -> (Option<&[u8]>, &[u8], Vec<Header<'_>>) {
         let key = self.record.key().or(self.key.as_ref().map(|it| &it[..]));
         (key, self.value(stamp), self.application.templates().headers(&self.record))
     }

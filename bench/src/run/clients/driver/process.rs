@@ -8,7 +8,7 @@ use std::{
     sync::Arc,
 };
 
-use millrace_net::client::error::{ClientError, Result};
+use millrace_client::error::{ClientError, Result};
 
 use super::settings::Settings;
 use crate::{
@@ -26,14 +26,14 @@ type Build = (Driver, bool, String);
 
 /// Those that have been needed so far.
 #[derive(Debug, Default)]
-pub struct Processes {
+pub(crate) struct Processes {
     /// Each under its [`Build`].
     running: Vec<(Build, Arc<Process>)>,
 }
 
 impl Processes {
     /// That of `scenario`; `None` for ours. Fails with what to install, or with its build's log.
-    pub fn of(&mut self, scenario: &Scenario) -> Result<Option<Arc<Process>>> {
+    pub(crate) fn of(&mut self, scenario: &Scenario) -> Result<Option<Arc<Process>>> {
         let (driver, is_secured) = (scenario.driver, scenario.is_secured());
         let key =
             (driver, is_secured && driver == Driver::Librdkafka, scenario.client_version.clone());
@@ -49,12 +49,12 @@ impl Processes {
 }
 
 /// The error of a driver that cannot be built or started.
-pub fn unavailable(driver: Driver, cause: &io::Error) -> ClientError {
+pub(crate) fn unavailable(driver: Driver, cause: &io::Error) -> ClientError {
     ClientError::invalid(format!("--driver {driver}: {cause}"))
 }
 
 /// Builds the driver of `scenario`, unless the cache has it.
-pub fn build(scenario: &Scenario) -> io::Result<()> {
+pub(crate) fn build(scenario: &Scenario) -> io::Result<()> {
     command(scenario).transpose().map(drop)
 }
 
@@ -97,9 +97,9 @@ fn java(version: &str) -> io::Result<Command> {
 
 /// A driver that listens. It ends with this value, or by itself when this process is killed.
 #[derive(Debug)]
-pub struct Process {
+pub(crate) struct Process {
     /// Name and version of its client.
-    pub client: String,
+    pub(crate) client: String,
     child: Child,
     port: u16,
     /// Keeps other users of this host out: settings of a client can load code.
@@ -128,17 +128,17 @@ impl Process {
     }
 
     /// Its process id.
-    pub fn pid(&self) -> u32 {
+    pub(crate) fn pid(&self) -> u32 {
         self.child.id()
     }
 
     /// Gives it the records of the next load.
-    pub fn load_records(&self, records: &Records) -> Result<()> {
+    pub(crate) fn load_records(&self, records: &Records) -> Result<()> {
         self.order(".records", &records.for_drivers())
     }
 
     /// Makes the producers of this load send nothing more.
-    pub fn stop(&self) -> Result<()> {
+    pub(crate) fn stop(&self) -> Result<()> {
         self.order(".stop", &[])
     }
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use millrace_net::client::{
+use millrace_client::{
     error::Result,
     security::{ClientSecurity, SecuritySettings},
 };
@@ -13,10 +13,10 @@ use crate::{
 };
 
 /// Values by name.
-pub type Settings = BTreeMap<String, String>;
+pub(crate) type Settings = BTreeMap<String, String>;
 
 /// What a producer is given; fails as [`Scenario::producer`].
-pub fn producer_settings(scenario: &Scenario) -> Result<Settings> {
+pub(crate) fn producer_settings(scenario: &Scenario) -> Result<Settings> {
     let config = scenario.producer("")?;
     let mut own = vec![
         ("acks", scenario.acks.clone()),
@@ -51,7 +51,7 @@ pub fn producer_settings(scenario: &Scenario) -> Result<Settings> {
 }
 
 /// What a consumer is given; fails as [`Scenario::consumer`].
-pub fn consumer_settings(scenario: &Scenario) -> Result<Settings> {
+pub(crate) fn consumer_settings(scenario: &Scenario) -> Result<Settings> {
     let client_id = scenario.consumer("")?.client.client_id;
     let mut own = vec![
         ("client.id", client_id.clone()),
@@ -67,7 +67,11 @@ pub fn consumer_settings(scenario: &Scenario) -> Result<Settings> {
 }
 
 /// Adds `security` under the names that `driver` knows. The result must not be stored.
-pub fn add_security(driver: Driver, security: &SecuritySettings, to: &mut Settings) -> Result<()> {
+pub(crate) fn add_security(
+    driver: Driver,
+    security: &SecuritySettings,
+    to: &mut Settings,
+) -> Result<()> {
     if driver == Driver::Librdkafka && security.is_secured() {
         to.retain(|name, _| !ClientSecurity::is_setting(name));
         to.extend(security.for_librdkafka()?);

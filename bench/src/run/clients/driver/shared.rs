@@ -1,6 +1,6 @@
 //! The native share consumer. Each subscription of a load is a temporary share group.
 
-use millrace_net::client::{error::Result, share::ShareConsumer};
+use millrace_client::{error::Result, share::ShareConsumer};
 
 use super::{Consuming, native::POLL};
 use crate::{
@@ -13,14 +13,14 @@ use crate::{
 };
 
 /// A member of a subscription's group.
-pub struct Member {
+pub(crate) struct Member {
     consumer: ShareConsumer,
     run: u32,
 }
 
 impl Member {
     /// Connects it. Its first poll joins the group.
-    pub fn connect(job: &Job, subscription: usize) -> Result<Self> {
+    pub(crate) fn connect(job: &Job, subscription: usize) -> Result<Self> {
         let properties = &job.scenario.consumer_property;
         let config = queue::config(&job.servers, &groups::name(job, subscription), properties)?;
         let security = job.scenario.consumer_security().build()?;

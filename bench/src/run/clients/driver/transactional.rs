@@ -6,7 +6,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use millrace_net::client::{
+use millrace_client::{
     error::Result,
     producer::{Callback, ProducerRecord},
 };
@@ -28,7 +28,7 @@ const SLEEP_MAX: Duration = Duration::from_millis(100);
 type Finished = ((Stamp, Way, usize), Option<String>);
 
 /// A transactional producer.
-pub struct Writer {
+pub(crate) struct Writer {
     committer: Committer,
     stamper: Stamper,
     /// Filled by callbacks. `buffer.memory` bounds what arrives between two sends.
@@ -36,7 +36,10 @@ pub struct Writer {
 }
 
 /// Connects producer `number`, which gets a transactional ID of its own.
-pub fn producer(Equipment { job, records, .. }: Equipment<'_>, number: u32) -> Result<Writer> {
+pub(crate) fn producer(
+    Equipment { job, records, .. }: Equipment<'_>,
+    number: u32,
+) -> Result<Writer> {
     let scenario = &job.scenario;
     let mut transactions = scenario.transactions()?;
     let prefix = transactions.transactional_id.take();

@@ -38,7 +38,7 @@ const JITTER: Duration = Duration::from_millis(250);
 const SPENT_MIN: Duration = Duration::from_millis(500);
 
 /// The figures of the target `name`, from its loads in the order in which they ran.
-pub fn target(name: &str, scenario: &Scenario, loads: &[Measurement]) -> TargetResult {
+pub(crate) fn target(name: &str, scenario: &Scenario, loads: &[Measurement]) -> TargetResult {
     let fates: Vec<DeliveryCheck> = loads.iter().map(verdict::fate).collect();
     let invalid_reason = reason(scenario, loads, &fates);
     let times = loads.iter().fold(Times::default(), |mut all, load| {
@@ -227,7 +227,7 @@ fn commits(loads: &[Measurement]) -> Option<Distribution> {
 
 /// The time from the warm-up to the `end` of a load. If a backlog was left then, it lasts until the
 /// `last` acknowledgement. The ordinary `latency` of the last records is no backlog.
-pub fn measured_time(
+pub(crate) fn measured_time(
     scenario: &Scenario,
     end: Duration,
     last: Duration,

@@ -11,7 +11,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use millrace_net::client::error::Result;
+use millrace_client::error::Result;
 use serde::{Deserialize, Serialize};
 
 use crate::{
@@ -62,7 +62,7 @@ trait Host {
 
 /// The disks of this host, between the loads of a run.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub struct Disks {
+pub(crate) struct Disks {
     /// Whether a broker or the fsync floor uses them.
     are_used: bool,
     /// The directories that these write to, as far as this process can see them.
@@ -77,7 +77,11 @@ pub struct Disks {
 
 impl Disks {
     /// Asks the `targets` on this host for their log directories. `floor` is the fsync floor's.
-    pub fn of(targets: &[Target], scenario: &Scenario, floor: Option<PathBuf>) -> Result<Self> {
+    pub(crate) fn of(
+        targets: &[Target],
+        scenario: &Scenario,
+        floor: Option<PathBuf>,
+    ) -> Result<Self> {
         let mut are_used = floor.is_some();
         let mut directories = Vec::from_iter(floor);
         for target in targets.iter().filter(|target| target.is_local()) {
@@ -89,25 +93,29 @@ impl Disks {
 
     /// Waits before a load of `scenario`, for as long as `go_on` agrees. Returns whether the disks
     /// became idle, or `None` if nothing that is measured uses them.
-    pub fn wait(&self, scenario: &Scenario, go_on: &dyn Fn() -> bool) -> Result<Option<bool>> {
+    pub(crate) fn wait(
+        &self,
+        scenario: &Scenario,
+        go_on: &dyn Fn() -> bool,
+    ) -> Result<Option<bool>> {
         let mut host = ThisHost { disks: self, began: Instant::now(), syncing: None, go_on };
         let limit = limit(scenario).max(self.last_limit).min(host.most());
         self.are_used.then(|| wait(&mut host, limit)).transpose()
     }
 
     /// The same wait on another host, whose brokers write to `directories`.
-    pub fn with_directories(self, directories: Vec<PathBuf>) -> Self {
+    pub(crate) fn with_directories(self, directories: Vec<PathBuf>) -> Self {
         Self { are_used: !directories.is_empty(), directories, ..self }
     }
 
     /// Makes each wait end after `most`.
-    pub fn shorten(&mut self, most: Duration) {
+    pub(crate) fn shorten(&mut self, most: Duration) {
         self.most = Some(most);
     }
 
     /// Notes what a load of `scenario` leaves behind. `deleted` starts the names of its topics, if
     /// they were deleted.
-    pub fn note(&mut self, scenario: &Scenario, deleted: Option<String>) {
+    pub(crate) fn note(&mut self, scenario: &Scenario, deleted: Option<String>) {
         self.deleted = deleted;
         self.last_limit = limit(scenario);
     }

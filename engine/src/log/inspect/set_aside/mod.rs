@@ -27,7 +27,6 @@ use crate::{
 
 /// A set-aside directory, or a whole journal file.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct Entry {
     /// Where it is.
     pub path: PathBuf,

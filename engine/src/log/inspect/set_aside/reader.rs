@@ -23,7 +23,6 @@ use crate::{
 };
 
 /// What comes next in a directory.
-#[non_exhaustive]
 pub enum Item {
     /// A batch with a correct checksum, and the bytes after its header.
     Batch(Header, Chain),

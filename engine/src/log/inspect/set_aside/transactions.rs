@@ -7,7 +7,6 @@ use crate::batch::{EndMarker, Header, Marker};
 
 /// Whether the records of a batch count.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Fate {
     /// They belong to no transaction, or to a committed one.
     Committed,

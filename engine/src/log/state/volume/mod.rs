@@ -242,8 +242,7 @@ impl<E: Env> Volume<E> {
     }
 
     /// The disk, which nothing is written to once it has failed.
-    #[must_use]
-    pub fn disk(&self) -> &StickyDisk<E::Disk> {
+    pub(crate) fn disk(&self) -> &StickyDisk<E::Disk> {
         &self.inner.disks.general
     }
 
@@ -258,8 +257,7 @@ impl<E: Env> Volume<E> {
     }
 
     /// The disk's sticky failure.
-    #[must_use]
-    pub fn health(&self) -> &DiskHealth {
+    pub(crate) fn health(&self) -> &DiskHealth {
         self.inner.disks.general.health()
     }
 
@@ -409,8 +407,7 @@ impl<E: Env> Volume<E> {
     }
 
     /// Whether a log of the volume refuses appends for lack of space or descriptors.
-    #[must_use]
-    pub fn is_out_of_space(&self) -> bool {
+    pub(crate) fn is_out_of_space(&self) -> bool {
         self.inner.shortages.logs.get() > 0
     }
 

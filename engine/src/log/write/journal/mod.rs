@@ -79,7 +79,7 @@ pub(crate) fn free_memory<E: Env>(volume: &Volume<E>) {
 impl<E: Env> Volume<E> {
     /// Lets the volume use journals, and has the synced one created.
     /// [`crate::log::replay_journals`] must have run before.
-    pub fn enable_journals(&self, options: JournalOptions) {
+    pub(crate) fn enable_journals(&self, options: JournalOptions) {
         self.set_journal_options(options);
         start(self, JournalKind::Synced);
     }
@@ -93,7 +93,7 @@ impl<E: Env> Volume<E> {
 
     /// Checkpoints the journals and removes their files, for a clean shutdown. On a failed disk
     /// the files stay, and the next startup replays them.
-    pub async fn close_journals(&self) {
+    pub(crate) async fn close_journals(&self) {
         for kind in JournalKind::ALL {
             self.journal(kind).close().await;
         }

@@ -44,7 +44,6 @@ pub struct FetchWatch<E: Env> {
 }
 
 /// A partition of which the consumer may have to be told.
-#[non_exhaustive]
 pub struct Pending<'a> {
     /// The tag from [`FetchWatch::want`].
     pub tag: u32,
@@ -59,7 +58,6 @@ pub struct Pending<'a> {
 
 /// Counters of the fetches that read one shard's partitions.
 #[derive(Clone, Copy, Debug, Default)]
-#[non_exhaustive]
 pub struct FetchStatistics {
     /// How often a Fetch or a ShareFetch has looked at a partition.
     pub visits: u64,

@@ -14,11 +14,11 @@ use crate::{checker::BatchName, load::Load, machine::Machine};
 const MAGIC_AT: usize = 16;
 
 /// Records, each with the index of its load.
-pub type Records = BTreeSet<(usize, Offset, BatchName)>;
+pub(crate) type Records = BTreeSet<(usize, Offset, BatchName)>;
 
 /// Which files count.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub enum Places {
+pub(crate) enum Places {
     /// The segments in a partition's own directory.
     Logs,
     /// Those, and the segments that are set aside.
@@ -28,7 +28,7 @@ pub enum Places {
 }
 
 /// The acknowledged records that neither retention nor compaction will remove.
-pub fn acknowledged(loads: &[Load]) -> Records {
+pub(crate) fn acknowledged(loads: &[Load]) -> Records {
     let of_load = |(at, load): (usize, &Load)| {
         load.lasting_records().into_iter().map(move |(offset, name)| (at, offset, name))
     };
@@ -36,7 +36,7 @@ pub fn acknowledged(loads: &[Load]) -> Records {
 }
 
 /// The acknowledged records on the disks of `machines`.
-pub fn stored(loads: &[Load], machines: &[Machine], places: Places) -> Records {
+pub(crate) fn stored(loads: &[Load], machines: &[Machine], places: Places) -> Records {
     let mut found = Records::new();
     for disk in machines.iter().map(Machine::disk) {
         for path in disk.files() {
@@ -77,7 +77,7 @@ fn intact_batch(bytes: &[u8]) -> Option<Header> {
 }
 
 /// A recycled file has older batches after its own, which do not count.
-pub fn in_segment(bytes: &[u8]) -> impl Iterator<Item = Header> {
+pub(crate) fn in_segment(bytes: &[u8]) -> impl Iterator<Item = Header> {
     let (mut at, mut end) = (0, Offset(0));
     let headers = std::iter::from_fn(move || {
         let header = intact_batch(bytes.get(at..)?).filter(|it| it.base_offset >= end)?;

@@ -14,7 +14,7 @@ const WRONG_SETTINGS: [&str; 3] =
     ["log.retention.ms=1", "log.retention.bytes=1", "log.cleanup.policy=compact"];
 
 #[derive(Clone, Copy, Debug)]
-pub enum Mistake {
+pub(crate) enum Mistake {
     /// Some nodes start without their volumes, which then come back one at a time.
     UnmountedVolumes,
     /// The same for all brokers of a partition, while the quorum goes on.
@@ -39,7 +39,7 @@ pub enum Mistake {
 
 impl Mistake {
     /// The mistakes with disks and procedures.
-    pub const ALL: [Self; 12] = [
+    pub(crate) const ALL: [Self; 12] = [
         Self::UnmountedVolumes,
         Self::UnmountedReplicas,
         Self::OldBackup,

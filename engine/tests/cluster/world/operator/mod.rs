@@ -12,7 +12,7 @@ use std::collections::BTreeMap;
 use millrace_engine::types::LeaderEpoch;
 
 use self::copies::{Places, Records};
-pub use self::mistakes::Mistake;
+pub(crate) use self::mistakes::Mistake;
 use super::{World, faults::Fault};
 use crate::{
     checker::batches_of,
@@ -22,9 +22,9 @@ use crate::{
 };
 
 /// These begin the texts of violations.
-pub const LAST_COPY: &str = "the last copy is gone";
-pub const UNASKED: &str = "an unclean election that nobody asked for";
-pub const NOT_SERVED: &str = "a record that was to be kept is not served";
+pub(crate) const LAST_COPY: &str = "the last copy is gone";
+pub(crate) const UNASKED: &str = "an unclean election that nobody asked for";
+pub(crate) const NOT_SERVED: &str = "a record that was to be kept is not served";
 
 /// The machine without the controller role.
 const BROKER: usize = VOTERS;
@@ -39,7 +39,7 @@ const BACKGROUND: [Fault; 6] = [
 ];
 
 #[derive(Default)]
-pub struct Operator {
+pub(crate) struct Operator {
     /// The records that were in no segment after the operator last changed a disk.
     taken_away: Records,
     /// Whether a request for an unclean election may be under way.
@@ -51,13 +51,13 @@ pub struct Operator {
 }
 
 impl World {
-    pub fn with_operator(seed: u64) -> Self {
+    pub(crate) fn with_operator(seed: u64) -> Self {
         let world = Self::with_machines(seed, &[], Some(BROKER + 1));
         Self { loads: Load::lossy(), operator: Some(Operator::default()), ..world }
     }
 
     /// Makes each mistake after some other fault, and recovers from it.
-    pub fn run_operator(mut self, mistakes: &[Mistake]) -> Result<u64, String> {
+    pub(crate) fn run_operator(mut self, mistakes: &[Mistake]) -> Result<u64, String> {
         self.form()?;
         for mistake in mistakes {
             let fault = self.random.pick(&BACKGROUND);

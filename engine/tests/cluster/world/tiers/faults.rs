@@ -15,7 +15,7 @@ use crate::{
 };
 
 #[derive(Clone, Copy, Debug)]
-pub enum TierFault {
+pub(crate) enum TierFault {
     /// The store has trouble for a while, for all nodes or for one. Healing the cluster does not
     /// end it.
     Store(Trouble),

@@ -13,7 +13,7 @@ use millrace_engine::{
     types::{Offset, PartitionIndex, TopicPartition},
 };
 
-pub use self::faults::TierFault;
+pub(crate) use self::faults::TierFault;
 use super::{LIVENESS, RECOVERY_MS, World};
 use crate::{
     load::{GROUP, Load},
@@ -28,7 +28,7 @@ const SECOND_DELETION_MS: usize = 86_400 * TIER_INTERVAL_MS;
 
 /// The kinds of run with tiered storage.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum TierRun {
+pub(crate) enum TierRun {
     Clean,
     /// Unclean elections may lose whatever the bucket does not have.
     Lossy,
@@ -38,7 +38,7 @@ pub enum TierRun {
 
 impl World {
     /// A world with a store and tiered topics.
-    pub fn with_tiers(seed: u64, run: TierRun) -> Self {
+    pub(crate) fn with_tiers(seed: u64, run: TierRun) -> Self {
         let mut random = Random::new(!seed);
         let upload = format!("millrace.tier.upload.ms={}", random.pick(&[100, 400, 1_200]));
         let mut world = Self::with_settings(seed, &["millrace.tier.url=file:///x", &upload]);

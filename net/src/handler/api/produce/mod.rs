@@ -68,7 +68,7 @@ const DISK_FULL: &str = "The broker's disk is full, and this batch was not store
                          there, and writes resume.";
 
 /// A request whose batches have their places; the answer is due when the acks rule holds.
-pub struct Started {
+pub(crate) struct Started {
     version: i16,
     correlation_id: i32,
     /// `None` is a number that means nothing.
@@ -100,7 +100,7 @@ struct StartedPartition {
 ///
 /// `keeps` is asked whenever other tasks have a turn, and told how many bytes of memory the request
 /// takes by then; `false` gives it up.
-pub async fn start(
+pub(crate) async fn start(
     broker: &Broker,
     peer: &Peer,
     frame: Chain,
@@ -183,14 +183,12 @@ impl Started {
     }
 
     /// Memory that it takes until it is answered, in bytes, about.
-    #[must_use]
-    pub fn held_bytes(&self) -> usize {
+    pub(crate) fn held_bytes(&self) -> usize {
         self.bytes
     }
 
     /// Whether its client gets an answer.
-    #[must_use]
-    pub fn is_answered(&self) -> bool {
+    pub(crate) fn is_answered(&self) -> bool {
         self.acks != Some(0)
     }
 
@@ -200,14 +198,14 @@ impl Started {
     }
 
     /// Has the answer tell for how long the client is held back.
-    pub fn tell_throttle_time(&mut self, throttle_time_ms: i32) {
+    pub(crate) fn tell_throttle_time(&mut self, throttle_time_ms: i32) {
         self.throttle_time_ms = throttle_time_ms;
     }
 
     /// Waits for the acks rule and encodes the answer: `None` closes the connection (acks 0 and
     /// something failed, as in Kafka), `Some(None)` sends nothing. What is appended when the time
     /// is up stays so.
-    pub async fn finish(
+    pub(crate) async fn finish(
         self,
         broker: &Rc<Broker>,
         peer: &Peer,

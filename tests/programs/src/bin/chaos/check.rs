@@ -8,7 +8,7 @@ use crate::history::{Commits, History, Placed};
 
 /// What must never happen.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Violation {
+pub(crate) enum Violation {
     /// An acknowledged record is not in the log.
     Lost,
     /// An acknowledged record is at another offset.
@@ -25,7 +25,7 @@ pub enum Violation {
 
 /// One replica of a partition.
 #[derive(Clone, Debug, Default)]
-pub struct Replica {
+pub(crate) struct Replica {
     /// The header of each batch, with its offsets, leader epoch and checksum.
     batches: Vec<String>,
     /// The value at each offset.
@@ -34,7 +34,7 @@ pub struct Replica {
 
 impl Replica {
     /// Reads the output of `millrace log dump --records`.
-    pub fn parse(dump: &str) -> Outcome<Self> {
+    pub(crate) fn parse(dump: &str) -> Outcome<Self> {
         let mut replica = Self::default();
         for line in dump.lines().filter(|line| !line.starts_with("Dumping ")) {
             let unknown = || format!("unexpected line in a dump: {line}");
@@ -55,25 +55,29 @@ impl Replica {
     }
 
     /// The log that a consumer has read as these offsets and values.
-    pub fn consumed(values: BTreeMap<i64, String>) -> Self {
+    pub(crate) fn consumed(values: BTreeMap<i64, String>) -> Self {
         Self { batches: Vec::new(), values }
     }
 
     /// The first offset that it holds.
-    pub fn start(&self) -> Option<i64> {
+    pub(crate) fn start(&self) -> Option<i64> {
         self.values.keys().next().copied()
     }
 
     /// Whether it has records, and exactly those of `log` from its own start on. Tiered storage
     /// deletes the older ones.
-    pub fn is_end_of(&self, log: &Self) -> bool {
+    pub(crate) fn is_end_of(&self, log: &Self) -> bool {
         self.start().is_some_and(|start| log.values.range(start..).eq(&self.values))
     }
 }
 
 /// All violations in one partition, each with a description. Records are checked in the longest
 /// replica, since the others must equal it.
-pub fn partition(index: i32, replicas: &[Replica], history: &History) -> Vec<(Violation, String)> {
+pub(crate) fn partition(
+    index: i32,
+    replicas: &[Replica],
+    history: &History,
+) -> Vec<(Violation, String)> {
     let mut found = Vec::new();
     let mut note = |kind, text: String| found.push((kind, format!("partition {index}: {text}")));
     let Some(log) = replicas.iter().max_by_key(|it| it.values.len()) else { return found };
@@ -118,7 +122,7 @@ pub fn partition(index: i32, replicas: &[Replica], history: &History) -> Vec<(Vi
 
 /// Describes the first offset of `group` that was `fetched` as missing, or as lower than a commit
 /// that was `acknowledged` before the request.
-pub fn commits(
+pub(crate) fn commits(
     group: &str,
     acknowledged: &Commits,
     fetched: &BTreeMap<i32, i64>,

@@ -18,18 +18,18 @@ const IN_FIRST_VALUE: usize = 68;
 const JOURNAL_HEADER_BYTES: usize = 4096;
 
 /// A fault of a file system, which lasts until this is dropped or this process ends.
-pub struct Sickness(Child);
+pub(crate) struct Sickness(Child);
 
 impl Sickness {
     /// Takes all free blocks of the file system at `point`.
-    pub fn fill(point: &Path) -> Outcome<Self> {
+    pub(crate) fn fill(point: &Path) -> Outcome<Self> {
         let fill = "fallocate -l 1G filler || dd if=/dev/zero of=rest bs=4k oflag=direct || :
                     [ $(stat -f -c %a .) = 0 ]";
         Self::start(point, fill, "rm -f filler rest; sync -f .")
     }
 
     /// Freezes the file system at `point`, so that even writes to the page cache block.
-    pub fn freeze(point: &Path) -> Outcome<Self> {
+    pub(crate) fn freeze(point: &Path) -> Outcome<Self> {
         Self::start(point, "fsfreeze --freeze .", "fsfreeze --unfreeze .")
     }
 
@@ -60,7 +60,7 @@ impl Drop for Sickness {
 }
 
 /// The files in `folder` with this extension, ordered by name. It is an error if there is none.
-pub fn files(folder: &Path, extension: &str) -> Outcome<Vec<PathBuf>> {
+pub(crate) fn files(folder: &Path, extension: &str) -> Outcome<Vec<PathBuf>> {
     let mut list = Command::new("sh");
     let output = list.args(["-c", r#"ls "$0"/*."$1""#]).arg(folder).arg(extension).output()?;
     if !output.status.success() {
@@ -70,17 +70,17 @@ pub fn files(folder: &Path, extension: &str) -> Outcome<Vec<PathBuf>> {
 }
 
 /// Flips a bit in the first record of a journal.
-pub fn corrupt_journal(file: &Path) -> Outcome<()> {
+pub(crate) fn corrupt_journal(file: &Path) -> Outcome<()> {
     with_byte(file, JOURNAL_HEADER_BYTES + IN_FIRST_VALUE, FLIP)
 }
 
 /// Flips a bit in the first record of a segment.
-pub fn corrupt_segment(file: &Path) -> Outcome<()> {
+pub(crate) fn corrupt_segment(file: &Path) -> Outcome<()> {
     with_byte(file, IN_FIRST_VALUE, FLIP)
 }
 
 /// Fails while a segment still has the bit that [`corrupt_segment`] has flipped.
-pub fn check_repaired(file: &Path) -> Outcome<()> {
+pub(crate) fn check_repaired(file: &Path) -> Outcome<()> {
     with_byte(file, IN_FIRST_VALUE, "[ $byte -lt 128 ]")
         .map_err(|_| format!("{} is still corrupt", file.display()).into())
 }

@@ -12,7 +12,7 @@ use millrace_tests::install::Outcome;
 /// A record at its place in the topic. Its value is `PRODUCER:NUMBER`, and each producer counts
 /// from 0 in each partition.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Placed {
+pub(crate) struct Placed {
     pub partition: i32,
     /// Negative if the client does not know it.
     pub offset: i64,
@@ -20,11 +20,11 @@ pub struct Placed {
 }
 
 /// An offset for each group and partition.
-pub type Commits = BTreeMap<(String, i32), i64>;
+pub(crate) type Commits = BTreeMap<(String, i32), i64>;
 
 /// What the clients know.
 #[derive(Debug, Default)]
-pub struct History {
+pub(crate) struct History {
     /// The records that producers got an acknowledgement for.
     pub acknowledged: Vec<Placed>,
     /// The records that consumers have read.
@@ -47,7 +47,7 @@ pub struct History {
 
 impl History {
     /// Notes an acknowledgement.
-    pub fn acknowledge(&mut self, record: Placed) {
+    pub(crate) fn acknowledge(&mut self, record: Placed) {
         let producer = record.value.split(':').next().unwrap_or_default().to_owned();
         let now = Instant::now();
         if let Some(last) = self.last_write.insert((producer.clone(), record.partition), now) {
@@ -59,19 +59,19 @@ impl History {
     }
 
     /// Notes an acknowledged commit.
-    pub fn commit(&mut self, group: &str, partition: i32, offset: i64) {
+    pub(crate) fn commit(&mut self, group: &str, partition: i32, offset: i64) {
         let highest = self.committed.entry((group.to_owned(), partition)).or_default();
         *highest = offset.max(*highest);
     }
 
     /// The offset after the last acknowledged record of a partition.
-    pub fn end(&self, partition: i32) -> i64 {
+    pub(crate) fn end(&self, partition: i32) -> i64 {
         let own = self.produced.iter().filter(|((_, it), _)| *it == partition);
         own.map(|(_, offset)| offset + 1).max().unwrap_or(0)
     }
 
     /// Notes a line that the Java clients have printed.
-    pub fn parse(&mut self, line: &str) -> Outcome<()> {
+    pub(crate) fn parse(&mut self, line: &str) -> Outcome<()> {
         let [kind, partition, offset, text] = line.split(' ').collect::<Vec<_>>()[..] else {
             return Err("unknown line".into());
         };
@@ -89,16 +89,16 @@ impl History {
 
 /// A history that several threads write.
 #[derive(Clone, Debug, Default)]
-pub struct Shared(Arc<Mutex<History>>);
+pub(crate) struct Shared(Arc<Mutex<History>>);
 
 impl Shared {
     /// Locks it.
-    pub fn lock(&self) -> MutexGuard<'_, History> {
+    pub(crate) fn lock(&self) -> MutexGuard<'_, History> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Runs a client on its own thread. Its error fails the run.
-    pub fn spawn(
+    pub(crate) fn spawn(
         &self,
         client: impl FnOnce(&Self) -> Outcome<()> + Send + 'static,
     ) -> JoinHandle<()> {
@@ -111,7 +111,7 @@ impl Shared {
     }
 
     /// Notes an error that fails the run.
-    pub fn fail(&self, text: String) {
+    pub(crate) fn fail(&self, text: String) {
         self.lock().failures.push(text);
     }
 }

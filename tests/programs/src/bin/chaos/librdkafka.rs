@@ -56,7 +56,7 @@ impl ProducerContext for Reports {
 }
 
 /// Sends a record to each partition once per `pace` until `stop`, and waits for the responses.
-pub fn produce(
+pub(crate) fn produce(
     bootstrap: &str,
     pace: Duration,
     history: &Shared,
@@ -101,7 +101,7 @@ impl ConsumerContext for Uncommitted {
 }
 
 /// Reads and commits until `stop`, as a member of the group `librdkafka-PROTOCOL`.
-pub fn consume(
+pub(crate) fn consume(
     bootstrap: &str,
     protocol: &str,
     history: &Shared,

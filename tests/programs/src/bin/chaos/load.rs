@@ -25,7 +25,7 @@ use crate::{
 };
 
 /// Which clients run, and how fast.
-pub struct Clients<'a> {
+pub(crate) struct Clients<'a> {
     /// The Java client's jars.
     pub jars: &'a Path,
     /// The Java client's TLS and SASL settings. With them, librdkafka does not run, because this
@@ -38,7 +38,7 @@ pub struct Clients<'a> {
 }
 
 /// The running clients.
-pub struct Load {
+pub(crate) struct Load {
     /// What they have been told.
     pub history: Shared,
     producers: Vec<String>,
@@ -52,7 +52,7 @@ pub struct Load {
 
 impl Load {
     /// Starts them.
-    pub fn start(servers: &Servers, clients: &Clients<'_>) -> Outcome<Self> {
+    pub(crate) fn start(servers: &Servers, clients: &Clients<'_>) -> Outcome<Self> {
         let history = Shared::default();
         let [stop_producer, stop_consumers, has_java_flushed] = [(); 3].map(|()| Arc::default());
         let spawn = |flag: &Arc<AtomicBool>, work: Box<Work>| {
@@ -97,7 +97,7 @@ impl Load {
     }
 
     /// Waits until each producer has had a new record acknowledged in each partition.
-    pub fn wait_for_writes(&self) -> Outcome<()> {
+    pub(crate) fn wait_for_writes(&self) -> Outcome<()> {
         let before = self.history.lock().produced.clone();
         self.wait(|history| {
             let mut all = pairs(&self.producers);
@@ -108,7 +108,7 @@ impl Load {
 
     /// Waits until each group has committed all that is acknowledged now, and until its offsets
     /// have been read back.
-    pub fn wait_for_commits(&self) -> Outcome<()> {
+    pub(crate) fn wait_for_commits(&self) -> Outcome<()> {
         let ends: Vec<_> = (0..PARTITIONS).map(|it| self.history.lock().end(it)).collect();
         self.wait(|history| {
             let mut all = pairs(&self.groups).zip(ends.iter().cycle());
@@ -120,7 +120,7 @@ impl Load {
     }
 
     /// Stops the producers, and waits until the groups have committed all records.
-    pub fn drain(&mut self) -> Outcome<()> {
+    pub(crate) fn drain(&mut self) -> Outcome<()> {
         self.stop_producer.store(true, Ordering::Relaxed);
         drop(self.java.stdin.take());
         self.wait(|_| {
@@ -132,7 +132,7 @@ impl Load {
     }
 
     /// Waits until nothing is `missing`. A client's failure ends the wait as an error.
-    pub fn wait(&self, missing: impl Fn(&History) -> Option<String>) -> Outcome<()> {
+    pub(crate) fn wait(&self, missing: impl Fn(&History) -> Option<String>) -> Outcome<()> {
         view::patiently(|| {
             let history = self.history.lock();
             match (history.failures.first(), missing(&history)) {

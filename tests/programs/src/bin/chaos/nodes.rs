@@ -29,7 +29,7 @@ use crate::{
 };
 
 /// The node IDs.
-pub const IDS: [i32; 3] = [1, 2, 3];
+pub(crate) const IDS: [i32; 3] = [1, 2, 3];
 
 const SETTINGS: [(&str, &str); 10] = [
     ("millrace.journal.bytes", "1048576"),
@@ -46,7 +46,7 @@ const SETTINGS: [(&str, &str); 10] = [
 
 /// How the nodes secure the links between them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub enum PeerProtocol {
+pub(crate) enum PeerProtocol {
     #[value(name = "PLAINTEXT")]
     Plaintext,
     #[value(name = "SSL")]
@@ -56,7 +56,7 @@ pub enum PeerProtocol {
 }
 
 /// The nodes. The fields are dropped in this order.
-pub struct Nodes {
+pub(crate) struct Nodes {
     /// Their processes.
     pub cluster: Cluster,
     /// The issuer of their certificates.
@@ -70,7 +70,11 @@ pub struct Nodes {
 
 impl Nodes {
     /// Creates their network, and their disks in `folder`. They do not run yet.
-    pub fn configure(folder: &Path, peers: PeerProtocol, more: &[(&str, &str)]) -> Outcome<Self> {
+    pub(crate) fn configure(
+        folder: &Path,
+        peers: PeerProtocol,
+        more: &[(&str, &str)],
+    ) -> Outcome<Self> {
         let (network, authority, mut disks) = (Network::create()?, Authority::new("ca"), vec![]);
         let mut cluster = Cluster::configure(&HOSTS, HOSTS.len(), &[&SETTINGS, more].concat());
         let points = IDS.map(|id| folder.join(format!("disk-{id}"))).to_vec();
@@ -86,7 +90,7 @@ impl Nodes {
     }
 
     /// Kills all nodes at the same moment.
-    pub fn kill_all(&mut self) {
+    pub(crate) fn kill_all(&mut self) {
         for node in self.cluster.nodes() {
             let _may_have_ended = kernel::signal(node.pid(), Signal::Kill);
         }
@@ -94,19 +98,24 @@ impl Nodes {
     }
 
     /// Kills the nodes that still run, and waits until all have ended.
-    pub fn reap(&mut self) {
+    pub(crate) fn reap(&mut self) {
         self.cluster.nodes().iter_mut().for_each(Node::kill);
     }
 
     /// Suspends a node for a while.
-    pub fn pause(&mut self, id: i32, length: Duration) -> Outcome<()> {
+    pub(crate) fn pause(&mut self, id: i32, length: Duration) -> Outcome<()> {
         let _suspended = Suspended::new(self.cluster.node(id).pid())?;
         thread::sleep(length);
         Ok(())
     }
 
     /// Cuts some of a node's links for a while, and says which.
-    pub fn partition(&mut self, id: i32, shape: usize, length: Duration) -> Outcome<&'static str> {
+    pub(crate) fn partition(
+        &mut self,
+        id: i32,
+        shape: usize,
+        length: Duration,
+    ) -> Outcome<&'static str> {
         let [a, b] = [id % 3 + 1, (id + 1) % 3 + 1];
         let both_peers = vec![(id, a), (a, id), (id, b), (b, id)];
         let (name, links) = match shape % 5 {
@@ -126,7 +135,7 @@ impl Nodes {
     }
 
     /// Cuts the power of all nodes and disks at the same moment, and mounts what is left.
-    pub fn cut_power(&mut self, cut: Cut, random: &mut Random) -> Outcome<()> {
+    pub(crate) fn cut_power(&mut self, cut: Cut, random: &mut Random) -> Outcome<()> {
         let pids: Vec<_> = self.cluster.nodes().iter().map(Node::pid).collect();
         let mut media: Vec<_> = self.disks.iter().filter_map(Disk::medium).collect();
         // The disks stand still now, so that writes pile up in front of them.
@@ -144,13 +153,13 @@ impl Nodes {
     }
 
     /// Keeps a node's disk full while `wait` runs.
-    pub fn fill_disk(&self, id: i32, wait: impl FnOnce() -> Outcome<()>) -> Outcome<()> {
+    pub(crate) fn fill_disk(&self, id: i32, wait: impl FnOnce() -> Outcome<()>) -> Outcome<()> {
         let _full = Sickness::fill(&self.points[index(id)])?;
         wait()
     }
 
     /// Lets a node's disk hang while `wait` runs, and says how.
-    pub fn hang_disk(
+    pub(crate) fn hang_disk(
         &self,
         id: i32,
         shape: usize,
@@ -165,7 +174,12 @@ impl Nodes {
     }
 
     /// Flips a bit in some of a node's files, waits until it has replaced them, and says which.
-    pub fn corrupt_disk(&mut self, id: i32, shape: usize, partition: i32) -> Outcome<&'static str> {
+    pub(crate) fn corrupt_disk(
+        &mut self,
+        id: i32,
+        shape: usize,
+        partition: i32,
+    ) -> Outcome<&'static str> {
         let node = self.cluster.node(id);
         let data = node.data_dir().to_owned();
         let segments = || disk_faults::files(&data.join(format!("{TOPIC}-{partition}")), "log");
@@ -193,7 +207,7 @@ impl Nodes {
     }
 
     /// A planted bug: from now on, the disks ignore flushes.
-    pub fn ignore_flushes(&mut self) -> Outcome<()> {
+    pub(crate) fn ignore_flushes(&mut self) -> Outcome<()> {
         for (node, disk) in self.cluster.nodes().iter().zip(&self.disks) {
             run(Command::new("sync").arg("-f").arg(node.data_dir()))?;
             disk.medium().ok_or("no device")?.lie();
@@ -202,7 +216,7 @@ impl Nodes {
     }
 
     /// Restarts a node without any of its files, and waits until it has its vote and data back.
-    pub fn wipe(&mut self, id: i32, servers: &Servers) -> Outcome<()> {
+    pub(crate) fn wipe(&mut self, id: i32, servers: &Servers) -> Outcome<()> {
         View::in_sync(servers, TOPIC)?;
         let node = self.cluster.node(id);
         node.kill();
@@ -221,7 +235,7 @@ impl Nodes {
 
     /// Fails unless `cluster health` passes and mentions no set-aside records. Returns how many
     /// set-aside directories the nodes have released.
-    pub fn check_healed(&mut self) -> Outcome<usize> {
+    pub(crate) fn check_healed(&mut self) -> Outcome<usize> {
         let arguments = ["cluster", "health", "-b", &self.cluster.bootstrap()];
         let output = broker::millrace(broker::binary()).args(arguments).output()?;
         let said = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
@@ -232,7 +246,7 @@ impl Nodes {
     }
 
     /// Reads each node's files of a partition, through other processes: this one serves the disks.
-    pub fn replicas(&mut self, partition: i32) -> Outcome<Vec<Replica>> {
+    pub(crate) fn replicas(&mut self, partition: i32) -> Outcome<Vec<Replica>> {
         // A partition without records may have no segment.
         let script = r#"set -- "$1"/*.log; [ ! -e "$1" ] || exec "$0" log dump --records "$@""#;
         let read = |folder: PathBuf| {
@@ -249,7 +263,7 @@ impl Nodes {
     }
 
     /// Copies the nodes' logs and data to `folder`.
-    pub fn keep(&mut self, folder: &Path) -> Outcome<()> {
+    pub(crate) fn keep(&mut self, folder: &Path) -> Outcome<()> {
         for (id, node) in (1..).zip(self.cluster.nodes()) {
             fs::write(folder.join(format!("node-{id}.log")), node.log())?;
             let copy = folder.join(format!("data-{id}"));

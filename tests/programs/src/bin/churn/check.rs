@@ -15,7 +15,7 @@ mod tests;
 
 /// What is known of a group beside its journals.
 #[derive(Clone, Debug)]
-pub struct Facts {
+pub(crate) struct Facts {
     /// Records of each partition.
     pub sent: BTreeMap<i32, i64>,
     /// What the group has committed in the end.
@@ -55,8 +55,7 @@ struct History {
 }
 
 /// What is wrong, a line each; nothing where all proofs hold.
-#[must_use]
-pub fn faults(lives: &[Life], facts: &Facts) -> Vec<String> {
+pub(crate) fn faults(lives: &[Life], facts: &Facts) -> Vec<String> {
     let histories = histories(lives);
     let mut faults = failures(lives);
     for (partition, sent) in &facts.sent {

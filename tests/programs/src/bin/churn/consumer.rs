@@ -128,7 +128,7 @@ impl ConsumerContext for Watch {
 ///
 /// # Errors
 /// The client's, where it gives up.
-pub fn live(
+pub(crate) fn live(
     bootstrap: &str,
     protocol: Protocol,
     journal: &Path,

@@ -20,7 +20,7 @@ use crate::{Protocol, consumer};
 
 /// What a crew is told at its start.
 #[derive(clap::Args)]
-pub struct Orders {
+pub(crate) struct Orders {
     /// `host:port` of the broker.
     pub bootstrap: String,
     /// Which group it belongs to.
@@ -41,7 +41,7 @@ struct Seat {
 ///
 /// # Errors
 /// A consumer's, or an order that is none.
-pub fn run(orders: &Orders) -> Outcome<()> {
+pub(crate) fn run(orders: &Orders) -> Outcome<()> {
     let mut seats = BTreeMap::<String, Seat>::new();
     let mut leaving = Vec::new();
     for (number, line) in io::stdin().lines().enumerate() {

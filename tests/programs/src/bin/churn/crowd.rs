@@ -33,7 +33,7 @@ const END_LIMIT: Duration = Duration::from_secs(60);
 
 /// What happened to a crowd.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Tally {
+pub(crate) struct Tally {
     /// Processes that were killed.
     pub killed: usize,
     /// Consumers that were told to leave.
@@ -41,7 +41,7 @@ pub struct Tally {
 }
 
 /// The consumers of one group.
-pub struct Crowd {
+pub(crate) struct Crowd {
     /// How they share partitions, and the name of their group.
     pub protocol: Protocol,
     /// What happened so far.
@@ -76,8 +76,7 @@ struct Running {
 
 impl Crowd {
     /// A group of so many consumers that are about to come, with their journals in `folder`.
-    #[must_use]
-    pub fn new(
+    pub(crate) fn new(
         bootstrap: &str,
         protocol: Protocol,
         consumers: usize,
@@ -103,7 +102,7 @@ impl Crowd {
     ///
     /// # Errors
     /// A process cannot be started, or has ended by itself.
-    pub fn tick(&mut self) -> Outcome<()> {
+    pub(crate) fn tick(&mut self) -> Outcome<()> {
         let now = Instant::now();
         self.bring_back(now)?;
         if now < self.next_event {
@@ -134,7 +133,7 @@ impl Crowd {
     ///
     /// # Errors
     /// As [`Crowd::tick`].
-    pub fn gather(&mut self) -> Outcome<()> {
+    pub(crate) fn gather(&mut self) -> Outcome<()> {
         self.bring_back(Instant::now() + Duration::from_millis(AWAY_MS.1))
     }
 
@@ -142,7 +141,7 @@ impl Crowd {
     ///
     /// # Errors
     /// A process that does not end in time, or that says that something went wrong.
-    pub fn leave(&mut self) -> Outcome<()> {
+    pub(crate) fn leave(&mut self) -> Outcome<()> {
         let crews = std::mem::take(&mut self.crews);
         let running = crews.into_iter().filter_map(|crew| match crew.state {
             State::Here(running) => Some(running),

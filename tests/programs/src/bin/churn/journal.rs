@@ -15,7 +15,7 @@ use millrace_tests::{install::Outcome, kernel::uptime_us};
 
 /// What happened to a consumer.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Event {
+pub(crate) enum Event {
     /// The group gave it these partitions.
     Assigned(Vec<i32>),
     /// It was told to give these back, and has.
@@ -103,14 +103,14 @@ impl Event {
 
 /// The journal of a living consumer.
 #[derive(Debug)]
-pub struct Journal(File);
+pub(crate) struct Journal(File);
 
 impl Journal {
     /// Begins one in a new file.
     ///
     /// # Errors
     /// The error of the file.
-    pub fn create(path: &Path) -> io::Result<Self> {
+    pub(crate) fn create(path: &Path) -> io::Result<Self> {
         Ok(Self(File::create_new(path)?))
     }
 
@@ -118,7 +118,7 @@ impl Journal {
     ///
     /// # Errors
     /// The error of the file.
-    pub fn write(&mut self, event: &Event) -> io::Result<()> {
+    pub(crate) fn write(&mut self, event: &Event) -> io::Result<()> {
         write_at(&mut self.0, uptime_us(), event)
     }
 }
@@ -135,7 +135,7 @@ fn write_at(file: &mut File, at_us: u64, event: &Event) -> io::Result<()> {
 ///
 /// # Errors
 /// Those of files.
-pub fn bury(folder: &Path, process: &str, at_us: u64) -> io::Result<()> {
+pub(crate) fn bury(folder: &Path, process: &str, at_us: u64) -> io::Result<()> {
     for entry in fs::read_dir(folder)? {
         let entry = entry?;
         if !entry.file_name().to_string_lossy().starts_with(process) {
@@ -156,7 +156,7 @@ pub fn bury(folder: &Path, process: &str, at_us: u64) -> io::Result<()> {
 
 /// The life of one consumer.
 #[derive(Clone, Debug)]
-pub struct Life {
+pub(crate) struct Life {
     /// The name of its journal.
     pub name: String,
     /// What happened, with the time, in order.
@@ -168,7 +168,7 @@ impl Life {
     ///
     /// # Errors
     /// A line that no journal has.
-    pub fn parse(name: &str, text: &str) -> Outcome<Self> {
+    pub(crate) fn parse(name: &str, text: &str) -> Outcome<Self> {
         let mut events = Vec::new();
         for line in text.lines().map(str::trim).filter(|line| !line.is_empty()) {
             let event = parse_line(line);
@@ -187,7 +187,7 @@ fn parse_line(line: &str) -> Option<(u64, Event)> {
 ///
 /// # Errors
 /// Those of files, and a line that no journal has.
-pub fn read_all(folder: &Path, prefix: &str) -> Outcome<Vec<Life>> {
+pub(crate) fn read_all(folder: &Path, prefix: &str) -> Outcome<Vec<Life>> {
     let mut lives = Vec::new();
     for entry in fs::read_dir(folder)? {
         let entry = entry?;

@@ -33,15 +33,14 @@ const PACE: Duration = Duration::from_millis(100);
 const TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Running producers.
-pub struct Producers {
+pub(crate) struct Producers {
     stop: Arc<AtomicBool>,
     threads: Vec<JoinHandle<Outcome<BTreeMap<i32, i64>>>>,
 }
 
 impl Producers {
     /// Starts them for a topic with so many partitions.
-    #[must_use]
-    pub fn start(bootstrap: &str, partitions: i32) -> Self {
+    pub(crate) fn start(bootstrap: &str, partitions: i32) -> Self {
         let stop = Arc::new(AtomicBool::new(false));
         let start = |number: i32| {
             let (bootstrap, stop) = (bootstrap.to_owned(), Arc::clone(&stop));
@@ -57,7 +56,7 @@ impl Producers {
     ///
     /// # Errors
     /// A record that was not acknowledged, or not at its place.
-    pub fn finish(self) -> Outcome<BTreeMap<i32, i64>> {
+    pub(crate) fn finish(self) -> Outcome<BTreeMap<i32, i64>> {
         self.stop.store(true, Ordering::Relaxed);
         let mut sent = BTreeMap::new();
         for thread in self.threads {

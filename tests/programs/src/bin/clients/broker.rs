@@ -23,7 +23,7 @@ const LOOK_AGAIN: Duration = Duration::from_millis(20);
 
 /// After this time without a heartbeat a member of a group is dead: the least that Kafka allows
 /// members of the classic protocol to ask for.
-pub const SESSION_TIMEOUT_MS: u64 = 6_000;
+pub(crate) const SESSION_TIMEOUT_MS: u64 = 6_000;
 
 /// Groups settle soon and notice soon that a member is dead. Retention runs often.
 fn settings() -> Vec<String> {
@@ -39,7 +39,7 @@ fn settings() -> Vec<String> {
 }
 
 /// A running broker; killed when dropped without [`Broker::stop`].
-pub struct Broker {
+pub(crate) struct Broker {
     process: Child,
     /// `host:port` for clients.
     pub address: SocketAddr,
@@ -50,7 +50,7 @@ impl Broker {
     ///
     /// # Errors
     /// The binary cannot be run, ends at once, or does not accept connections in time.
-    pub fn start(binary: &Path, data_dir: &Path) -> Outcome<Self> {
+    pub(crate) fn start(binary: &Path, data_dir: &Path) -> Outcome<Self> {
         let address = SocketAddr::from(([127, 0, 0, 1], free_port()));
         let process = millrace(binary)
             .arg("serve")
@@ -80,7 +80,7 @@ impl Broker {
     ///
     /// # Errors
     /// It does not end in time, or not with exit code 0.
-    pub fn stop(mut self) -> Outcome<()> {
+    pub(crate) fn stop(mut self) -> Outcome<()> {
         // The shell has `kill` built in; a small Debian has no program of that name.
         let signal = format!("kill -TERM {}", self.process.id());
         Command::new("sh").args(["-c", &signal]).status()?;

@@ -17,7 +17,7 @@ use crate::{kcat, rdkafka};
 
 /// A real client.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
-pub enum Client {
+pub(crate) enum Client {
     /// kcat of Debian: librdkafka 2.0.
     Kcat,
     /// The crate `rdkafka`.
@@ -44,7 +44,7 @@ pub enum Client {
 
 /// What a client is started for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
-pub enum Task {
+pub(crate) enum Task {
     /// Send the corpus.
     Produce,
     /// Read it back.
@@ -55,8 +55,7 @@ pub enum Task {
 
 impl Task {
     /// The word on a client's command line.
-    #[must_use]
-    pub fn word(self) -> &'static str {
+    pub(crate) fn word(self) -> &'static str {
         match self {
             Self::Produce => "produce",
             Self::Consume => "consume",
@@ -67,7 +66,7 @@ impl Task {
 
 impl Client {
     /// All clients in the order in which they run; `rdkafka` first, which also reads for another.
-    pub const ALL: [Self; 11] = [
+    pub(crate) const ALL: [Self; 11] = [
         Self::Rdkafka,
         Self::Kcat,
         Self::ConfluentKafka,
@@ -82,8 +81,7 @@ impl Client {
     ];
 
     /// Name on the command line, in topic names and in the table.
-    #[must_use]
-    pub fn name(self) -> &'static str {
+    pub(crate) fn name(self) -> &'static str {
         match self {
             Self::Kcat => "kcat",
             Self::Rdkafka => "rdkafka",
@@ -100,8 +98,7 @@ impl Client {
     }
 
     /// What its records can hold.
-    #[must_use]
-    pub fn profile(self) -> Profile {
+    pub(crate) fn profile(self) -> Profile {
         let full = Profile::FULL;
         match self {
             Self::Kcat => Profile { kcat: true, ..full },
@@ -113,14 +110,12 @@ impl Client {
     }
 
     /// The client that does this task: kafkajs cannot read without a group.
-    #[must_use]
-    pub fn stand_in(self, task: Task) -> Self {
+    pub(crate) fn stand_in(self, task: Task) -> Self {
         if self == Self::Kafkajs && task == Task::Consume { Self::Rdkafka } else { self }
     }
 
     /// The protocols of groups that it has. That of KIP-848 was a preview in kafka-clients 3.9.
-    #[must_use]
-    pub fn protocols(self) -> &'static [Protocol] {
+    pub(crate) fn protocols(self) -> &'static [Protocol] {
         match self {
             Self::Rdkafka | Self::ConfluentKafka | Self::FranzGo | Self::Java40 | Self::Java44 => {
                 &[Protocol::Classic, Protocol::Consumer]
@@ -130,8 +125,7 @@ impl Client {
     }
 
     /// Its default `isolation.level`.
-    #[must_use]
-    pub fn default_isolation(self) -> Isolation {
+    pub(crate) fn default_isolation(self) -> Isolation {
         match self {
             Self::Rdkafka | Self::Kcat | Self::ConfluentKafka | Self::Kafkajs => {
                 Isolation::Committed
@@ -141,8 +135,7 @@ impl Client {
     }
 
     /// Whether it commits the offsets that it is told to. What kcat commits is all or nothing.
-    #[must_use]
-    pub fn chooses_offsets(self) -> bool {
+    pub(crate) fn chooses_offsets(self) -> bool {
         self != Self::Kcat
     }
 
@@ -150,7 +143,7 @@ impl Client {
     ///
     /// # Errors
     /// The installers'.
-    pub fn prepare(self, places: &Places) -> Outcome<Command> {
+    pub(crate) fn prepare(self, places: &Places) -> Outcome<Command> {
         let python = |script: &str| -> Outcome<Command> {
             let mut command = Command::new(places.python()?);
             command.arg(places.sources.join("python").join(script));
@@ -186,7 +179,7 @@ impl Client {
 ///
 /// # Errors
 /// It cannot be started or does not exit with 0.
-pub fn run(command: &mut Command, job: &Path, task: Task, dump: &Path) -> Outcome<()> {
+pub(crate) fn run(command: &mut Command, job: &Path, task: Task, dump: &Path) -> Outcome<()> {
     let status = start(command, job, task, dump)?.wait()?;
     if status.success() { Ok(()) } else { Err(format!("the client ended with {status}").into()) }
 }
@@ -195,14 +188,13 @@ pub fn run(command: &mut Command, job: &Path, task: Task, dump: &Path) -> Outcom
 ///
 /// # Errors
 /// It cannot be started.
-pub fn start(command: &mut Command, job: &Path, task: Task, dump: &Path) -> Outcome<Child> {
+pub(crate) fn start(command: &mut Command, job: &Path, task: Task, dump: &Path) -> Outcome<Child> {
     command.arg(job).arg(task.word()).arg(dump);
     Ok(command.stdin(Stdio::null()).stdout(std::io::stderr()).spawn()?)
 }
 
 /// The file whose appearance tells the member of a group with this dump to leave and end.
-#[must_use]
-pub fn end_file(dump: &Path) -> PathBuf {
+pub(crate) fn end_file(dump: &Path) -> PathBuf {
     dump.with_extension("end")
 }
 
@@ -210,7 +202,7 @@ pub fn end_file(dump: &Path) -> PathBuf {
 ///
 /// # Errors
 /// The client's.
-pub fn run_own(client: Client, job: &Path, task: Task, dump: &Path) -> Outcome<()> {
+pub(crate) fn run_own(client: Client, job: &Path, task: Task, dump: &Path) -> Outcome<()> {
     let job = Job::parse(&fs::read_to_string(job)?)?;
     match (client, task) {
         (Client::Kcat, Task::Produce) => kcat::produce(&job, dump),

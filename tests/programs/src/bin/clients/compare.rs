@@ -15,7 +15,7 @@ use crate::job::{MIDDLE_RECORDS, TAIL_RECORDS};
 
 /// An error put into the expectation on purpose; the comparison has to find it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
-pub enum Plant {
+pub(crate) enum Plant {
     /// One bit of one value.
     Flip,
     /// One bit of one value that was sent with `acks=0`.
@@ -36,7 +36,7 @@ pub enum Plant {
 
 impl Plant {
     /// All plants.
-    pub const ALL: [Self; 8] = [
+    pub(crate) const ALL: [Self; 8] = [
         Self::Flip,
         Self::FlipUnacked,
         Self::Key,
@@ -49,7 +49,7 @@ impl Plant {
 }
 
 /// What must come back.
-pub struct Expected<'a> {
+pub(crate) struct Expected<'a> {
     corpus: &'a Corpus,
     profile: Profile,
     started_ms: i64,
@@ -62,8 +62,7 @@ pub struct Expected<'a> {
 
 impl<'a> Expected<'a> {
     /// The expectation for a corpus that was produced after `started_ms`.
-    #[must_use]
-    pub fn new(corpus: &'a Corpus, profile: Profile, started_ms: i64) -> Self {
+    pub(crate) fn new(corpus: &'a Corpus, profile: Profile, started_ms: i64) -> Self {
         let mut lanes = HashMap::new();
         let mut offsets = HashMap::new();
         for topic in 0..TOPICS {
@@ -82,7 +81,7 @@ impl<'a> Expected<'a> {
     ///
     /// # Errors
     /// A corpus too small to hold the error.
-    pub fn plant(&mut self, plant: Plant) -> Outcome<bool> {
+    pub(crate) fn plant(&mut self, plant: Plant) -> Outcome<bool> {
         if plant == Plant::Timestamp && !self.profile.has_timestamps() {
             return Ok(false);
         }
@@ -124,7 +123,7 @@ impl<'a> Expected<'a> {
     ///
     /// # Errors
     /// The first difference.
-    pub fn check_produced(&self, dump: &Path) -> Outcome<()> {
+    pub(crate) fn check_produced(&self, dump: &Path) -> Outcome<()> {
         let mut reader = DumpReader::open(dump)?;
         let mut seen = HashSet::new();
         while let Some(entry) = reader.next_entry()? {
@@ -164,7 +163,7 @@ impl<'a> Expected<'a> {
     ///
     /// # Errors
     /// The first difference.
-    pub fn check_consumed(&self, dump: &Path) -> Outcome<()> {
+    pub(crate) fn check_consumed(&self, dump: &Path) -> Outcome<()> {
         let mut reader = DumpReader::open(dump)?;
         let mut cursors = self.cursors();
         let mut ends = HashSet::new();
@@ -198,7 +197,7 @@ impl<'a> Expected<'a> {
     ///
     /// # Errors
     /// The difference, without its place.
-    pub fn check_record(&self, topic: u8, offset: i64, read: &Record) -> Outcome<()> {
+    pub(crate) fn check_record(&self, topic: u8, offset: i64, read: &Record) -> Outcome<()> {
         let lane = self.lanes.get(&(topic, read.partition)).ok_or("no such lane")?;
         let index = *lane.get(usize::try_from(offset)?).ok_or("one record too many")?;
         self.check_content(self.record(index)?, read)

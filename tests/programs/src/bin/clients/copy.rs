@@ -24,7 +24,7 @@ const SESSION_TIMEOUT_MS: u64 = 28_000;
 type Read = (u8, i64, Record);
 
 /// The task of reading these topics.
-pub fn job(bootstrap: &str, topics: &[String], group: &str, isolation: Isolation) -> Job {
+pub(crate) fn job(bootstrap: &str, topics: &[String], group: &str, isolation: Isolation) -> Job {
     Job {
         bootstrap: bootstrap.to_owned(),
         corpus: "unused".into(),
@@ -45,7 +45,7 @@ pub fn job(bootstrap: &str, topics: &[String], group: &str, isolation: Isolation
 ///
 /// # Errors
 /// The client ends, or does not reach the last offset of a partition.
-pub fn read(command: &mut Command, job: &Job, dump: &Path) -> Outcome<Vec<Read>> {
+pub(crate) fn read(command: &mut Command, job: &Job, dump: &Path) -> Outcome<Vec<Read>> {
     let mut admin = Admin::connect(ClientConfig::new(&job.bootstrap))?;
     let mut unread = BTreeSet::new();
     for (index, topic) in (0..).zip(&job.topics) {
@@ -80,7 +80,7 @@ pub fn read(command: &mut Command, job: &Job, dump: &Path) -> Outcome<Vec<Read>>
 ///
 /// # Errors
 /// The first difference.
-pub fn compare(found: &[Read], expected: &[Read]) -> Outcome<()> {
+pub(crate) fn compare(found: &[Read], expected: &[Read]) -> Outcome<()> {
     let same = found.iter().zip(expected).take_while(|(a, b)| a == b).count();
     match (found.get(same), expected.get(same)) {
         (None, None) => Ok(()),

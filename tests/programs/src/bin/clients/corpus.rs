@@ -15,16 +15,16 @@ use millrace_tests::random::Random;
 use crate::frames;
 
 /// Partitions of each topic.
-pub const PARTITIONS: i32 = 6;
+pub(crate) const PARTITIONS: i32 = 6;
 /// The codecs by Kafka's names, in the order of the runs.
-pub const CODECS: [&str; 5] = ["none", "gzip", "snappy", "lz4", "zstd"];
+pub(crate) const CODECS: [&str; 5] = ["none", "gzip", "snappy", "lz4", "zstd"];
 /// Runs: each codec with acks 0, acks 1, acks all, and acks all with idempotence.
-pub const RUNS: usize = CODECS.len() * 4;
+pub(crate) const RUNS: usize = CODECS.len() * 4;
 /// Topic of every acknowledged run; the run of acks 0 with codec `c` has topic `c + 1` for
 /// itself, because two connections without acknowledgements have no order between them.
-pub const ACKED_TOPIC: u8 = 0;
+pub(crate) const ACKED_TOPIC: u8 = 0;
 /// Topics of one client.
-pub const TOPICS: u8 = 6;
+pub(crate) const TOPICS: u8 = 6;
 
 const HOUR_MS: i64 = 3_600_000;
 const LARGE_MIN_BYTES: u64 = 800 * 1024 + 1;
@@ -32,7 +32,7 @@ const LARGE_MAX_BYTES: u64 = 900 * 1024;
 
 /// One record, without its place in the log.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Record {
+pub(crate) struct Record {
     /// Partition that the client is told to send it to.
     pub partition: i32,
     /// Create time, milliseconds since 1970.
@@ -46,14 +46,14 @@ pub struct Record {
 }
 
 /// One header: key and value, where `None` is Kafka's null.
-pub type Header = (Vec<u8>, Option<Vec<u8>>);
+pub(crate) type Header = (Vec<u8>, Option<Vec<u8>>);
 
 impl Record {
     /// Writes the record as clients read it from the corpus file.
     ///
     /// # Errors
     /// The error of the writer.
-    pub fn write(&self, out: &mut impl Write) -> io::Result<()> {
+    pub(crate) fn write(&self, out: &mut impl Write) -> io::Result<()> {
         out.write_all(&self.partition.to_be_bytes())?;
         self.write_content(out)
     }
@@ -62,7 +62,7 @@ impl Record {
     ///
     /// # Errors
     /// The error of the writer.
-    pub fn write_content(&self, out: &mut impl Write) -> io::Result<()> {
+    pub(crate) fn write_content(&self, out: &mut impl Write) -> io::Result<()> {
         out.write_all(&self.timestamp_ms.to_be_bytes())?;
         frames::put_field(out, self.key.as_deref())?;
         frames::put_field(out, self.value.as_deref())?;
@@ -78,7 +78,7 @@ impl Record {
     ///
     /// # Errors
     /// The error of the reader, or a file that is cut or malformed.
-    pub fn read_content(partition: i32, input: &mut impl Read) -> io::Result<Self> {
+    pub(crate) fn read_content(partition: i32, input: &mut impl Read) -> io::Result<Self> {
         let timestamp_ms = frames::get_i64(input)?;
         let key = frames::get_field(input)?;
         let value = frames::get_field(input)?;
@@ -94,7 +94,7 @@ impl Record {
 
 /// When the broker has a record for good.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Acks {
+pub(crate) enum Acks {
     /// No answer: `acks=0`.
     None,
     /// `acks=1`.
@@ -105,8 +105,7 @@ pub enum Acks {
 
 impl Acks {
     /// The value of the setting `acks`.
-    #[must_use]
-    pub fn setting(self) -> &'static str {
+    pub(crate) fn setting(self) -> &'static str {
         match self {
             Self::None => "0",
             Self::Leader => "1",
@@ -117,7 +116,7 @@ impl Acks {
 
 /// Neighbouring records of the corpus that go out through one producer.
 #[derive(Clone, Debug)]
-pub struct Run {
+pub(crate) struct Run {
     /// Codec by Kafka's name.
     pub codec: &'static str,
     /// Acks mode.
@@ -132,7 +131,7 @@ pub struct Run {
 
 /// What a client can put into a record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Profile {
+pub(crate) struct Profile {
     /// Headers whose value is null.
     pub null_headers: bool,
     /// Records whose key and value are both null.
@@ -144,11 +143,10 @@ pub struct Profile {
 
 impl Profile {
     /// A client that can say everything.
-    pub const FULL: Self = Self { null_headers: true, null_records: true, kcat: false };
+    pub(crate) const FULL: Self = Self { null_headers: true, null_records: true, kcat: false };
 
     /// Whether the records keep the create time that the corpus gives them.
-    #[must_use]
-    pub fn has_timestamps(self) -> bool {
+    pub(crate) fn has_timestamps(self) -> bool {
         !self.kcat
     }
 
@@ -177,14 +175,13 @@ impl Profile {
 }
 
 /// Whether kcat runs with `-Z` for this partition, which turns empty keys and values into nulls.
-#[must_use]
-pub fn kcat_says_null(partition: i32) -> bool {
+pub(crate) fn kcat_says_null(partition: i32) -> bool {
     partition % 2 == 0
 }
 
 /// Size and content of a corpus.
 #[derive(Clone, Copy, Debug)]
-pub struct Shape {
+pub(crate) struct Shape {
     /// Records over all runs; at least one per run.
     pub records: usize,
     /// Seed of all that is random.
@@ -195,7 +192,7 @@ pub struct Shape {
 }
 
 /// All records of one client with their runs.
-pub struct Corpus {
+pub(crate) struct Corpus {
     /// The records, run after run.
     pub records: Vec<Record>,
     /// The runs in the order in which they are produced.
@@ -204,8 +201,7 @@ pub struct Corpus {
 
 impl Corpus {
     /// Makes the corpus of `shape` with what `profile` allows.
-    #[must_use]
-    pub fn new(shape: Shape, profile: Profile) -> Self {
+    pub(crate) fn new(shape: Shape, profile: Profile) -> Self {
         let mut random = Random::new(shape.seed);
         let mut corpus = Self { records: Vec::with_capacity(shape.records), runs: Vec::new() };
         for run in 0..RUNS {
@@ -225,7 +221,7 @@ impl Corpus {
     ///
     /// # Errors
     /// The error of the file.
-    pub fn write(&self, path: &Path) -> io::Result<()> {
+    pub(crate) fn write(&self, path: &Path) -> io::Result<()> {
         let mut out = BufWriter::with_capacity(1 << 20, File::create(path)?);
         for record in &self.records {
             record.write(&mut out)?;
@@ -234,8 +230,7 @@ impl Corpus {
     }
 
     /// Indexes of the records of one topic and partition, in order.
-    #[must_use]
-    pub fn lane(&self, topic: u8, partition: i32) -> Vec<usize> {
+    pub(crate) fn lane(&self, topic: u8, partition: i32) -> Vec<usize> {
         let runs = self.runs.iter().filter(|run| run.topic == topic);
         runs.flat_map(|run| run.records.clone())
             .filter(|&index| self.records.get(index).is_some_and(|r| r.partition == partition))
@@ -244,14 +239,14 @@ impl Corpus {
 }
 
 /// Reads corpus files, for the clients that are part of this program.
-pub struct CorpusReader(BufReader<File>);
+pub(crate) struct CorpusReader(BufReader<File>);
 
 impl CorpusReader {
     /// Opens the corpus file at `path`.
     ///
     /// # Errors
     /// The error of the file.
-    pub fn open(path: &Path) -> io::Result<Self> {
+    pub(crate) fn open(path: &Path) -> io::Result<Self> {
         Ok(Self(BufReader::with_capacity(1 << 20, File::open(path)?)))
     }
 
@@ -259,7 +254,7 @@ impl CorpusReader {
     ///
     /// # Errors
     /// The error of the file, its end included.
-    pub fn next_record(&mut self) -> io::Result<Record> {
+    pub(crate) fn next_record(&mut self) -> io::Result<Record> {
         let partition = frames::get_i32(&mut self.0)?;
         Record::read_content(partition, &mut self.0)
     }

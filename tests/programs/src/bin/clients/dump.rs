@@ -11,11 +11,11 @@ use crate::corpus::Record;
 use crate::frames;
 
 /// A topic, by its index, and a partition.
-pub type Lane = (u8, i32);
+pub(crate) type Lane = (u8, i32);
 
 /// How the reading position came about.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum Phase {
+pub(crate) enum Phase {
     /// Seek to offset 0, read all.
     Beginning,
     /// Seek to [`crate::job::TAIL_RECORDS`] before the end, read to the end.
@@ -26,7 +26,7 @@ pub enum Phase {
 
 /// One entry of a dump.
 #[derive(Debug)]
-pub enum Entry {
+pub(crate) enum Entry {
     /// A record as read.
     Read {
         /// How the reader came there.
@@ -66,14 +66,14 @@ pub enum Entry {
 }
 
 /// Writes a dump, for the clients that are part of this program.
-pub struct DumpWriter(BufWriter<File>);
+pub(crate) struct DumpWriter(BufWriter<File>);
 
 impl DumpWriter {
     /// Creates the file at `path`.
     ///
     /// # Errors
     /// The error of the file.
-    pub fn create(path: &Path) -> io::Result<Self> {
+    pub(crate) fn create(path: &Path) -> io::Result<Self> {
         Ok(Self(BufWriter::with_capacity(1 << 20, File::create(path)?)))
     }
 
@@ -81,7 +81,7 @@ impl DumpWriter {
     ///
     /// # Errors
     /// The error of the file.
-    pub fn put(&mut self, entry: &Entry) -> io::Result<()> {
+    pub(crate) fn put(&mut self, entry: &Entry) -> io::Result<()> {
         let out = &mut self.0;
         match entry {
             Entry::Read { phase, topic, offset, record } => {
@@ -124,7 +124,7 @@ impl DumpWriter {
     ///
     /// # Errors
     /// The error of the file.
-    pub fn flush(&mut self) -> io::Result<()> {
+    pub(crate) fn flush(&mut self) -> io::Result<()> {
         self.0.flush()
     }
 
@@ -132,20 +132,20 @@ impl DumpWriter {
     ///
     /// # Errors
     /// The error of the file.
-    pub fn finish(mut self) -> io::Result<()> {
+    pub(crate) fn finish(mut self) -> io::Result<()> {
         self.0.flush()
     }
 }
 
 /// Reads a dump.
-pub struct DumpReader(BufReader<File>);
+pub(crate) struct DumpReader(BufReader<File>);
 
 impl DumpReader {
     /// Opens the dump at `path`.
     ///
     /// # Errors
     /// The error of the file.
-    pub fn open(path: &Path) -> io::Result<Self> {
+    pub(crate) fn open(path: &Path) -> io::Result<Self> {
         Ok(Self(BufReader::with_capacity(1 << 20, File::open(path)?)))
     }
 
@@ -154,7 +154,7 @@ impl DumpReader {
     ///
     /// # Errors
     /// The error of the file, or an unknown tag.
-    pub fn next_whole_entry(&mut self) -> io::Result<Option<Entry>> {
+    pub(crate) fn next_whole_entry(&mut self) -> io::Result<Option<Entry>> {
         let start = self.0.stream_position()?;
         match self.next_entry() {
             Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => {
@@ -169,7 +169,7 @@ impl DumpReader {
     ///
     /// # Errors
     /// The error of the file, a cut entry or an unknown tag.
-    pub fn next_entry(&mut self) -> io::Result<Option<Entry>> {
+    pub(crate) fn next_entry(&mut self) -> io::Result<Option<Entry>> {
         let input = &mut self.0;
         let Some(tag) = frames::get_tag(input)? else {
             return Ok(None);

@@ -13,7 +13,7 @@ const MAX_FIELD_BYTES: usize = 4 << 20;
 ///
 /// # Errors
 /// The error of the writer, or a field above `MAX_FIELD_BYTES`.
-pub fn put_field(out: &mut impl Write, field: Option<&[u8]>) -> io::Result<()> {
+pub(crate) fn put_field(out: &mut impl Write, field: Option<&[u8]>) -> io::Result<()> {
     let Some(bytes) = field else {
         return out.write_all(&(-1i32).to_be_bytes());
     };
@@ -25,7 +25,7 @@ pub fn put_field(out: &mut impl Write, field: Option<&[u8]>) -> io::Result<()> {
 ///
 /// # Errors
 /// The error of the writer, or a count above `MAX_FIELD_BYTES`.
-pub fn put_count(out: &mut impl Write, count: usize) -> io::Result<()> {
+pub(crate) fn put_count(out: &mut impl Write, count: usize) -> io::Result<()> {
     out.write_all(&length(count)?.to_be_bytes())
 }
 
@@ -33,7 +33,7 @@ pub fn put_count(out: &mut impl Write, count: usize) -> io::Result<()> {
 ///
 /// # Errors
 /// The error of the reader, a cut field, or one above `MAX_FIELD_BYTES`.
-pub fn get_field(input: &mut impl Read) -> io::Result<Option<Vec<u8>>> {
+pub(crate) fn get_field(input: &mut impl Read) -> io::Result<Option<Vec<u8>>> {
     let declared = get_i32(input)?;
     if declared == -1 {
         return Ok(None);
@@ -47,7 +47,7 @@ pub fn get_field(input: &mut impl Read) -> io::Result<Option<Vec<u8>>> {
 ///
 /// # Errors
 /// The error of the reader, or a count below 0 or above `MAX_FIELD_BYTES`.
-pub fn get_count(input: &mut impl Read) -> io::Result<usize> {
+pub(crate) fn get_count(input: &mut impl Read) -> io::Result<usize> {
     checked(get_i32(input)?)
 }
 
@@ -55,7 +55,7 @@ pub fn get_count(input: &mut impl Read) -> io::Result<usize> {
 ///
 /// # Errors
 /// The error of the reader.
-pub fn get_tag(input: &mut impl Read) -> io::Result<Option<u8>> {
+pub(crate) fn get_tag(input: &mut impl Read) -> io::Result<Option<u8>> {
     let mut byte = [0];
     loop {
         match input.read(&mut byte) {
@@ -71,7 +71,7 @@ pub fn get_tag(input: &mut impl Read) -> io::Result<Option<u8>> {
 ///
 /// # Errors
 /// The error of the reader, or the end of the file.
-pub fn get_u8(input: &mut impl Read) -> io::Result<u8> {
+pub(crate) fn get_u8(input: &mut impl Read) -> io::Result<u8> {
     let mut bytes = [0; 1];
     input.read_exact(&mut bytes)?;
     Ok(bytes[0])
@@ -81,7 +81,7 @@ pub fn get_u8(input: &mut impl Read) -> io::Result<u8> {
 ///
 /// # Errors
 /// The error of the reader, or the end of the file.
-pub fn get_i32(input: &mut impl Read) -> io::Result<i32> {
+pub(crate) fn get_i32(input: &mut impl Read) -> io::Result<i32> {
     let mut bytes = [0; 4];
     input.read_exact(&mut bytes)?;
     Ok(i32::from_be_bytes(bytes))
@@ -91,7 +91,7 @@ pub fn get_i32(input: &mut impl Read) -> io::Result<i32> {
 ///
 /// # Errors
 /// The error of the reader, or the end of the file.
-pub fn get_i64(input: &mut impl Read) -> io::Result<i64> {
+pub(crate) fn get_i64(input: &mut impl Read) -> io::Result<i64> {
     let mut bytes = [0; 8];
     input.read_exact(&mut bytes)?;
     Ok(i64::from_be_bytes(bytes))

@@ -29,14 +29,14 @@ use crate::progress::{Progress, VICTIM};
 use crate::rdkafka;
 
 /// Members of a group.
-pub const MEMBERS: usize = 3;
+pub(crate) const MEMBERS: usize = 3;
 /// What the others take behind the end of a session: a heartbeat, a rebalance and a fetch, on a
 /// busy machine.
 const SETTLING: Duration = Duration::from_secs(10);
 const LOOK_AGAIN: Duration = Duration::from_millis(20);
 
 /// One group to be.
-pub struct Trial {
+pub(crate) struct Trial {
     /// Whose members they are.
     pub client: Client,
     /// How they share.
@@ -58,7 +58,7 @@ impl Trial {
     ///
     /// # Errors
     /// The first thing that went wrong, with its partition.
-    pub fn run(mut self, bootstrap: &str) -> Outcome<()> {
+    pub(crate) fn run(mut self, bootstrap: &str) -> Outcome<()> {
         let corpus = Corpus::new(self.shape, self.client.profile());
         let mut group = Group::start(&mut self, &corpus, bootstrap)?;
         group.until(TIMEOUT, |group| Ok(group.unsettled()))?;

@@ -11,7 +11,7 @@ use millrace_tests::install::{self, debian, run, venv};
 use crate::Outcome;
 
 /// Where sources are and where installed things go.
-pub struct Places {
+pub(crate) struct Places {
     /// `tests/clients` of the repository.
     pub sources: PathBuf,
     /// Cache directory of this program.
@@ -23,7 +23,7 @@ impl Places {
     ///
     /// # Errors
     /// The directory cannot be made.
-    pub fn find() -> Outcome<Self> {
+    pub(crate) fn find() -> Outcome<Self> {
         let sources = millrace_tests::folder().join("clients");
         Ok(Self { sources, cache: install::cache("clients")? })
     }
@@ -32,7 +32,7 @@ impl Places {
     ///
     /// # Errors
     /// The package manager's.
-    pub fn kcat(&self) -> Outcome<()> {
+    pub(crate) fn kcat(&self) -> Outcome<()> {
         debian("kcat", &["kcat"])
     }
 
@@ -40,7 +40,7 @@ impl Places {
     ///
     /// # Errors
     /// The package managers'.
-    pub fn python(&self) -> Outcome<PathBuf> {
+    pub(crate) fn python(&self) -> Outcome<PathBuf> {
         let home = self.cache.join("python");
         let lock = self.sources.join("python/requirements.txt");
         install_once(&home, &[&lock], |home| {
@@ -54,7 +54,7 @@ impl Places {
     ///
     /// # Errors
     /// The package managers'.
-    pub fn kafkajs(&self) -> Outcome<PathBuf> {
+    pub(crate) fn kafkajs(&self) -> Outcome<PathBuf> {
         let home = self.cache.join("kafkajs");
         let sources = self.sources.join("kafkajs");
         let locks = [sources.join("package.json"), sources.join("package-lock.json")];
@@ -75,7 +75,7 @@ impl Places {
     ///
     /// # Errors
     /// The package managers' and the compiler's.
-    pub fn go(&self, name: &str) -> Outcome<PathBuf> {
+    pub(crate) fn go(&self, name: &str) -> Outcome<PathBuf> {
         let program = self.cache.join(name);
         let go = install::go()?;
         let sources = self.sources.join("go").join(name);

@@ -14,13 +14,13 @@ use crate::corpus::{self, Corpus, PARTITIONS, TOPICS};
 use crate::dump::Lane;
 
 /// Records that a client reads per partition after it seeks to the middle.
-pub const MIDDLE_RECORDS: usize = 200;
+pub(crate) const MIDDLE_RECORDS: usize = 200;
 /// Records before the end of a partition to which a client seeks to read its tail.
-pub const TAIL_RECORDS: usize = 10;
+pub(crate) const TAIL_RECORDS: usize = 10;
 
 /// What a client is told.
 #[derive(Debug, Clone)]
-pub struct Job {
+pub(crate) struct Job {
     /// `host:port` of the broker.
     pub bootstrap: String,
     /// The corpus file.
@@ -37,7 +37,7 @@ pub struct Job {
 
 /// The two ways to share topics among the members of a group, by the values of `group.protocol`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Protocol {
+pub(crate) enum Protocol {
     /// A member assigns the partitions.
     Classic,
     /// The broker does (KIP-848).
@@ -46,8 +46,7 @@ pub enum Protocol {
 
 impl Protocol {
     /// The value of the setting `group.protocol`.
-    #[must_use]
-    pub fn word(self) -> &'static str {
+    pub(crate) fn word(self) -> &'static str {
         match self {
             Self::Classic => "classic",
             Self::Consumer => "consumer",
@@ -63,7 +62,7 @@ impl Protocol {
 
 /// What a member of a group is told.
 #[derive(Debug, Clone)]
-pub struct Membership {
+pub(crate) struct Membership {
     /// `group.id`.
     pub group: String,
     /// How partitions are shared.
@@ -78,7 +77,7 @@ pub struct Membership {
 
 /// One run, see [`corpus::Run`].
 #[derive(Debug, Clone)]
-pub struct JobRun {
+pub(crate) struct JobRun {
     /// Codec by Kafka's name.
     pub codec: String,
     /// `0`, `1` or `all`.
@@ -95,8 +94,7 @@ pub struct JobRun {
 
 impl Job {
     /// The sheet for `corpus`, which lies at `path`, under topic names that start with `prefix`.
-    #[must_use]
-    pub fn new(bootstrap: &str, path: &Path, prefix: &str, corpus: &Corpus) -> Self {
+    pub(crate) fn new(bootstrap: &str, path: &Path, prefix: &str, corpus: &Corpus) -> Self {
         let runs = corpus.runs.iter().map(|run| JobRun {
             codec: run.codec.to_owned(),
             acks: run.acks.setting().to_owned(),
@@ -121,8 +119,7 @@ impl Job {
     }
 
     /// The sheet as text.
-    #[must_use]
-    pub fn text(&self) -> String {
+    pub(crate) fn text(&self) -> String {
         let mut text = String::new();
         let mut line = |words: std::fmt::Arguments<'_>| {
             // Writing to a String cannot fail.
@@ -157,7 +154,7 @@ impl Job {
     ///
     /// # Errors
     /// A line that [`Job::text`] does not write.
-    pub fn parse(text: &str) -> Outcome<Self> {
+    pub(crate) fn parse(text: &str) -> Outcome<Self> {
         let mut job = Self {
             bootstrap: String::new(),
             corpus: PathBuf::new(),
@@ -207,7 +204,7 @@ impl Job {
     ///
     /// # Errors
     /// The sheet is none of a member.
-    pub fn membership(&self) -> Outcome<&Membership> {
+    pub(crate) fn membership(&self) -> Outcome<&Membership> {
         Ok(self.membership.as_ref().ok_or("job sheet: no group")?)
     }
 
@@ -215,7 +212,7 @@ impl Job {
     ///
     /// # Errors
     /// No such topic.
-    pub fn topic(&self, topic: u8) -> Outcome<&str> {
+    pub(crate) fn topic(&self, topic: u8) -> Outcome<&str> {
         let name = self.topics.get(usize::from(topic));
         Ok(name.ok_or_else(|| format!("job sheet: no topic {topic}"))?)
     }
@@ -224,14 +221,13 @@ impl Job {
     ///
     /// # Errors
     /// No such topic.
-    pub fn topic_index(&self, name: &str) -> Outcome<u8> {
+    pub(crate) fn topic_index(&self, name: &str) -> Outcome<u8> {
         let index = self.topics.iter().position(|topic| topic == name);
         Ok(u8::try_from(index.ok_or_else(|| format!("job sheet: no topic {name}"))?)?)
     }
 
     /// Records in one lane; 0 when the sheet does not name it.
-    #[must_use]
-    pub fn lane(&self, topic: u8, partition: i32) -> usize {
+    pub(crate) fn lane(&self, topic: u8, partition: i32) -> usize {
         let lane = self.lanes.iter().find(|lane| (lane.0, lane.1) == (topic, partition));
         lane.map_or(0, |lane| lane.2)
     }

@@ -16,7 +16,7 @@ use crate::corpus::{ACKED_TOPIC, CorpusReader, Header, PARTITIONS, Record, kcat_
 use crate::dump::{DumpWriter, Entry, Phase};
 use crate::job::{Job, JobRun, MIDDLE_RECORDS, TAIL_RECORDS};
 
-pub use member::share;
+pub(crate) use member::share;
 
 const RECORD_END: &str = "<|end of record|>";
 const KEY_END: &str = "<|end of key|>";
@@ -27,7 +27,7 @@ const FORMAT: &str = r"%p %o %T %K %S %h\n%k%s\n";
 ///
 /// # Errors
 /// kcat fails, or reports too little.
-pub fn produce(job: &Job, dump: &Path) -> Outcome<()> {
+pub(crate) fn produce(job: &Job, dump: &Path) -> Outcome<()> {
     let mut corpus = CorpusReader::open(&job.corpus)?;
     let mut out = DumpWriter::create(dump)?;
     for (number, run) in job.runs.iter().enumerate() {
@@ -63,7 +63,7 @@ pub fn produce(job: &Job, dump: &Path) -> Outcome<()> {
 ///
 /// # Errors
 /// kcat fails, or prints what its format string does not say.
-pub fn consume(job: &Job, dump: &Path) -> Outcome<()> {
+pub(crate) fn consume(job: &Job, dump: &Path) -> Outcome<()> {
     let mut out = DumpWriter::create(dump)?;
     for topic in 0..u8::try_from(job.topics.len())? {
         read(job, Phase::Beginning, topic, &["-o", "beginning", "-e"], &mut out)?;

@@ -13,7 +13,7 @@ use crate::Outcome;
 ///
 /// # Errors
 /// It cannot be started, or takes longer: then it is killed with all that it has started.
-pub fn run_within(limit: Duration, command: &mut Command) -> Outcome<bool> {
+pub(crate) fn run_within(limit: Duration, command: &mut Command) -> Outcome<bool> {
     kernel::end_with_parent(command);
     let ended = kernel::wait_within(limit, &mut command.spawn()?)?;
     let limit_s = limit.as_secs();

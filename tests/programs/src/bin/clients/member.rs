@@ -17,7 +17,7 @@ use crate::dump::{DumpReader, Entry, Lane};
 const END_LIMIT: Duration = Duration::from_secs(60);
 
 /// A running member; killed when dropped.
-pub struct Member {
+pub(crate) struct Member {
     process: Child,
     dump: DumpReader,
     /// See [`client::end_file`].
@@ -32,7 +32,7 @@ impl Member {
     ///
     /// # Errors
     /// Those of files and processes.
-    pub fn start(command: &mut Command, sheet: &Path, dump: &Path) -> Outcome<Self> {
+    pub(crate) fn start(command: &mut Command, sheet: &Path, dump: &Path) -> Outcome<Self> {
         // There before its writer, for the reader.
         File::create(dump)?;
         let (reader, end) = (DumpReader::open(dump)?, client::end_file(dump));
@@ -44,7 +44,7 @@ impl Member {
     ///
     /// # Errors
     /// A dump that is not one of a member.
-    pub fn next_record(&mut self) -> Outcome<Option<(u8, i64, Record)>> {
+    pub(crate) fn next_record(&mut self) -> Outcome<Option<(u8, i64, Record)>> {
         while let Some(entry) = self.dump.next_whole_entry()? {
             match entry {
                 Entry::Read { topic, offset, record, .. } => {
@@ -63,7 +63,7 @@ impl Member {
     ///
     /// # Errors
     /// It has ended by itself.
-    pub fn check(&mut self) -> Outcome<()> {
+    pub(crate) fn check(&mut self) -> Outcome<()> {
         match self.process.try_wait()? {
             Some(status) if !self.is_killed => Err(format!("a member ended with {status}").into()),
             _ => Ok(()),
@@ -74,7 +74,7 @@ impl Member {
     ///
     /// # Errors
     /// It cannot be waited for.
-    pub fn kill(&mut self) -> Outcome<()> {
+    pub(crate) fn kill(&mut self) -> Outcome<()> {
         self.is_killed = true;
         kernel::end_tree(self.process.id());
         self.process.wait()?;
@@ -85,7 +85,7 @@ impl Member {
     ///
     /// # Errors
     /// Those of files.
-    pub fn tell_to_end(&self) -> Outcome<()> {
+    pub(crate) fn tell_to_end(&self) -> Outcome<()> {
         File::create(&self.end)?;
         Ok(())
     }
@@ -94,7 +94,7 @@ impl Member {
     ///
     /// # Errors
     /// It does not end in time, or not with exit code 0.
-    pub fn wait(&mut self) -> Outcome<()> {
+    pub(crate) fn wait(&mut self) -> Outcome<()> {
         if self.is_killed {
             return Ok(());
         }

@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::dump::Lane;
 
 /// The member that is killed.
-pub const VICTIM: usize = 0;
+pub(crate) const VICTIM: usize = 0;
 
 /// What has been read of one lane.
 #[derive(Debug)]
@@ -24,7 +24,7 @@ struct Reading {
 
 /// The lanes of a group.
 #[derive(Debug)]
-pub struct Progress {
+pub(crate) struct Progress {
     lanes: BTreeMap<Lane, Reading>,
     /// Lanes of the dead victim that nobody reads yet; `None` while it lives.
     orphans: Option<BTreeSet<Lane>>,
@@ -33,8 +33,7 @@ pub struct Progress {
 impl Progress {
     /// A group before its first record. `lanes` says of each lane how many records it gets, and the
     /// offset up to which the victim commits them.
-    #[must_use]
-    pub fn new(lanes: impl IntoIterator<Item = (Lane, usize, usize)>) -> Self {
+    pub(crate) fn new(lanes: impl IntoIterator<Item = (Lane, usize, usize)>) -> Self {
         let reading = |(lane, records, limit)| {
             (lane, Reading { limit, done: vec![false; records], next: BTreeMap::new() })
         };
@@ -45,7 +44,7 @@ impl Progress {
     ///
     /// # Errors
     /// This member should not have got this record now.
-    pub fn read(&mut self, member: usize, lane: Lane, offset: i64) -> Result<(), String> {
+    pub(crate) fn read(&mut self, member: usize, lane: Lane, offset: i64) -> Result<(), String> {
         let reading = self.lanes.get_mut(&lane).ok_or("nobody sent anything there")?;
         let at = usize::try_from(offset).map_err(|_| format!("offset {offset}"))?;
         let done = reading.done.get_mut(at).ok_or_else(|| format!("no record at {offset}"))?;
@@ -71,14 +70,13 @@ impl Progress {
     }
 
     /// Whether the victim has read more of a lane than it commits.
-    #[must_use]
-    pub fn is_beyond_limit(&self, lane: Lane) -> bool {
+    pub(crate) fn is_beyond_limit(&self, lane: Lane) -> bool {
         let reading = self.lanes.get(&lane);
         reading.is_some_and(|it| it.next.get(&VICTIM).is_some_and(|next| *next > it.limit))
     }
 
     /// The victim is dead; these were its lanes.
-    pub fn victim_died(&mut self, owned: &BTreeSet<Lane>) {
+    pub(crate) fn victim_died(&mut self, owned: &BTreeSet<Lane>) {
         let has_more = |lane: &&Lane| {
             self.lanes.get(*lane).is_some_and(|reading| reading.done.len() > reading.limit)
         };
@@ -86,14 +84,12 @@ impl Progress {
     }
 
     /// A lane of the dead victim that nobody has taken over yet.
-    #[must_use]
-    pub fn orphan(&self) -> Option<Lane> {
+    pub(crate) fn orphan(&self) -> Option<Lane> {
         self.orphans.as_ref()?.first().copied()
     }
 
     /// A record that nobody has read who could commit it.
-    #[must_use]
-    pub fn missing(&self) -> Option<(Lane, usize)> {
+    pub(crate) fn missing(&self) -> Option<(Lane, usize)> {
         let missing = |(lane, reading): (&Lane, &Reading)| {
             Some((*lane, reading.done.iter().position(|is_done| !is_done)?))
         };

@@ -33,7 +33,7 @@ const TURN_RECORDS: usize = 500;
 ///
 /// # Errors
 /// The broker's or the client's.
-pub fn create_topics(job: &Job) -> Outcome<()> {
+pub(crate) fn create_topics(job: &Job) -> Outcome<()> {
     let admin: AdminClient<DefaultClientContext> = config(job).create()?;
     let topics = job.topics.iter();
     let topics = topics.map(|name| NewTopic::new(name, PARTITIONS, TopicReplication::Fixed(1)));
@@ -70,7 +70,7 @@ fn await_log(
 ///
 /// # Errors
 /// The client's, or a record without a good delivery report.
-pub fn produce(job: &Job, dump: &Path) -> Outcome<()> {
+pub(crate) fn produce(job: &Job, dump: &Path) -> Outcome<()> {
     let mut corpus = CorpusReader::open(&job.corpus)?;
     let mut out = DumpWriter::create(dump)?;
     for _ in 0..job.runs.first().map_or(0, |run| run.first) {
@@ -88,7 +88,7 @@ pub fn produce(job: &Job, dump: &Path) -> Outcome<()> {
 ///
 /// # Errors
 /// The client's, or records that do not come in time.
-pub fn consume(job: &Job, dump: &Path) -> Outcome<()> {
+pub(crate) fn consume(job: &Job, dump: &Path) -> Outcome<()> {
     let mut settings = config(job);
     // The library wants a group id even for assign; no group is joined and nothing committed.
     settings.set("group.id", "assign-only").set("enable.auto.commit", "false");
@@ -126,7 +126,7 @@ pub fn consume(job: &Job, dump: &Path) -> Outcome<()> {
 ///
 /// # Errors
 /// The client's.
-pub fn share(job: &Job, dump: &Path) -> Outcome<()> {
+pub(crate) fn share(job: &Job, dump: &Path) -> Outcome<()> {
     let membership = job.membership()?;
     let mut settings = config(job);
     settings.set("group.id", &membership.group).set("enable.auto.commit", "false");

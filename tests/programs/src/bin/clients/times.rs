@@ -26,7 +26,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 ///
 /// # Errors
 /// A lookup fails or returns the wrong offset or timestamp.
-pub fn check_lookups(job: &Job, corpus: &Corpus) -> Outcome<()> {
+pub(crate) fn check_lookups(job: &Job, corpus: &Corpus) -> Outcome<()> {
     let mut admin = Admin::connect(ClientConfig::new(&job.bootstrap))?;
     let topic = job.topic(ACKED_TOPIC)?;
     for partition in 0..PARTITIONS {
@@ -69,7 +69,7 @@ fn lookups(times: &[i64]) -> Vec<(OffsetSpec, (i64, i64))> {
 ///
 /// # Errors
 /// Fresh records were deleted, or expired records were not.
-pub fn check_retention(job: &Job) -> Outcome<()> {
+pub(crate) fn check_retention(job: &Job) -> Outcome<()> {
     let mut admin = Admin::connect(ClientConfig::new(&job.bootstrap))?;
     let kept = job.topic(ACKED_TOPIC)?;
     // This record is from 1970. A broker that trusts headers of -1 takes it for the newest one.

@@ -24,7 +24,7 @@ struct Line {
 
 /// The whole list, and what of it was found true so far.
 #[derive(Debug, Default)]
-pub struct Accepted {
+pub(crate) struct Accepted {
     lines: Vec<Line>,
 }
 
@@ -33,7 +33,7 @@ impl Accepted {
     ///
     /// # Errors
     /// It cannot be read, or a line lacks a pattern or its reason.
-    pub fn read() -> Outcome<Self> {
+    pub(crate) fn read() -> Outcome<Self> {
         let file = millrace_tests::folder().join("compatibility/differences.tsv");
         let text = fs::read_to_string(&file)?;
         Self::parse(&text).map_err(|error| format!("{}: {error}", file.display()).into())
@@ -43,7 +43,7 @@ impl Accepted {
     ///
     /// # Errors
     /// A line lacks a pattern or its reason; the text says which.
-    pub fn parse(text: &str) -> Result<Self, String> {
+    pub(crate) fn parse(text: &str) -> Result<Self, String> {
         let mut lines = text.lines();
         if lines.next() != Some(HEADING) {
             return Err(format!("the first line is not '{HEADING}'"));
@@ -59,7 +59,7 @@ impl Accepted {
     }
 
     /// Why this field of that call's answer may differ, if it may.
-    pub fn reason(&mut self, call: &str, field: &str) -> Option<&str> {
+    pub(crate) fn reason(&mut self, call: &str, field: &str) -> Option<&str> {
         let mut reason = None;
         for line in &mut self.lines {
             if matches(&line.call, call) && matches(&line.field, field) {
@@ -71,7 +71,7 @@ impl Accepted {
     }
 
     /// The lines that nothing differed by, as they stand in the list.
-    pub fn unmet(&self) -> impl Iterator<Item = String> {
+    pub(crate) fn unmet(&self) -> impl Iterator<Item = String> {
         let unmet = self.lines.iter().filter(|line| !line.is_met);
         unmet.map(|line| format!("{}\t{}\t{}", line.call, line.field, line.reason))
     }

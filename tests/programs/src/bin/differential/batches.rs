@@ -6,7 +6,7 @@ use millrace_engine::batch::{BatchBuilder, BatchOptions, NewRecord};
 use crate::value::Value;
 
 /// The time of each record, in ms since 1970: as small as none that a broker gives itself.
-pub const TIME_MS: i64 = 1_000;
+pub(crate) const TIME_MS: i64 = 1_000;
 
 /// The fields of a batch's header (KIP-98) with their widths in bytes.
 const HEADER: [(&str, usize); 13] = [
@@ -33,8 +33,7 @@ const COVERED_FROM: usize = 21;
 const LENGTH_PREFIX_BYTES: usize = 12;
 
 /// A batch of one record without a key.
-#[must_use]
-pub fn one(value: &str) -> Vec<u8> {
+pub(crate) fn one(value: &str) -> Vec<u8> {
     with(&[(None, TIME_MS)], value, &BatchOptions::default())
 }
 
@@ -42,8 +41,11 @@ pub fn one(value: &str) -> Vec<u8> {
 ///
 /// # Panics
 /// There is no record.
-#[must_use]
-pub fn with(records: &[(Option<&str>, i64)], value: &str, options: &BatchOptions) -> Vec<u8> {
+pub(crate) fn with(
+    records: &[(Option<&str>, i64)],
+    value: &str,
+    options: &BatchOptions,
+) -> Vec<u8> {
     let mut builder = BatchBuilder::new();
     for (key, timestamp_ms) in records {
         let (key, value) = (key.map(str::as_bytes), Some(value.as_bytes()));
@@ -56,15 +58,14 @@ pub fn with(records: &[(Option<&str>, i64)], value: &str, options: &BatchOptions
 }
 
 /// Writes bytes over a batch and makes its checksum right again.
-pub fn overwrite(batch: &mut [u8], at: usize, bytes: &[u8]) {
+pub(crate) fn overwrite(batch: &mut [u8], at: usize, bytes: &[u8]) {
     batch[at..at + bytes.len()].copy_from_slice(bytes);
     let crc = crc32c::crc32c(&batch[COVERED_FROM..]).to_be_bytes();
     batch[CRC_AT..COVERED_FROM].copy_from_slice(&crc);
 }
 
 /// The batches of an answer. What is cut off at its end is told by its length.
-#[must_use]
-pub fn taken_apart(mut bytes: &[u8]) -> Value {
+pub(crate) fn taken_apart(mut bytes: &[u8]) -> Value {
     let mut batches = Vec::new();
     while !bytes.is_empty() {
         let length = bytes.get(8..LENGTH_PREFIX_BYTES).map_or(0, number);

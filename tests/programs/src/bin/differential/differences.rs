@@ -13,7 +13,7 @@ const IN_WORDS: &str = " in words";
 
 /// One field of one answer.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Difference {
+pub(crate) struct Difference {
     /// Its path, such as `topics[orders].partitions[0].error_code`; empty for the whole answer.
     pub field: String,
     /// What the broker under test says.
@@ -23,8 +23,7 @@ pub struct Difference {
 }
 
 /// All differences between two answers; of a part that one side lacks, the outermost alone.
-#[must_use]
-pub fn between(ours: &Value, kafkas: &Value) -> Vec<Difference> {
+pub(crate) fn between(ours: &Value, kafkas: &Value) -> Vec<Difference> {
     let mut found = Vec::new();
     walk("", ours, kafkas, &mut found);
     found

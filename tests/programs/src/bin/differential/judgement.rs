@@ -15,7 +15,7 @@ const HEADING: &str = "test\tapache-kafka\tmillrace\treason\n";
 
 /// One call's differences.
 #[derive(Debug, PartialEq, Eq)]
-pub struct Judgement {
+pub(crate) struct Judgement {
     /// The name of the call.
     pub call: String,
     /// Why some are as they may be.
@@ -29,8 +29,7 @@ impl Judgement {
     ///
     /// # Panics
     /// They are to different calls: the script then depends on what it is answered.
-    #[must_use]
-    pub fn of(ours: &Answer, kafkas: &Answer, accepted: &mut Accepted) -> Self {
+    pub(crate) fn of(ours: &Answer, kafkas: &Answer, accepted: &mut Accepted) -> Self {
         assert_eq!(ours.call, kafkas.call, "both are asked the same");
         let mut judgement =
             Self { call: ours.call.clone(), reasons: BTreeSet::new(), unexpected: Vec::new() };
@@ -44,8 +43,7 @@ impl Judgement {
     }
 
     /// Whether both answers are the same.
-    #[must_use]
-    pub fn is_same(&self) -> bool {
+    pub(crate) fn is_same(&self) -> bool {
         self.reasons.is_empty() && self.unexpected.is_empty()
     }
 
@@ -64,7 +62,7 @@ impl Judgement {
 ///
 /// # Errors
 /// The file cannot be written.
-pub fn write(judgements: &[Judgement]) -> Outcome<()> {
+pub(crate) fn write(judgements: &[Judgement]) -> Outcome<()> {
     let lines: String = judgements.iter().map(Judgement::line).collect();
     let file = millrace_tests::folder().join("compatibility/differential.tsv");
     Ok(fs::write(file, format!("{HEADING}{lines}"))?)

@@ -43,8 +43,7 @@ const CLOCK_FROM_MS: i64 = 1_600_000_000_000;
 const NOW: &str = "<now>";
 
 /// The answer of that message without what differs by nature, and with errors by their names.
-#[must_use]
-pub fn masked(message: &str, answer: Value) -> Value {
+pub(crate) fn masked(message: &str, answer: Value) -> Value {
     Masks { message, seen: Vec::new() }.value("", answer)
 }
 

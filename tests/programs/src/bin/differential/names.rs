@@ -37,8 +37,7 @@ const NAMES: [&str; 25] = [
 
 /// A label for each element of two lists that are to be compared, in their order. Those that
 /// nothing tells apart are counted, and those that nothing names are known by their places.
-#[must_use]
-pub fn labels(lists: [&[Value]; 2]) -> [Vec<String>; 2] {
+pub(crate) fn labels(lists: [&[Value]; 2]) -> [Vec<String>; 2] {
     let tells_apart = |name: &&str| lists.into_iter().all(|items| tells_apart(items, name));
     let name = NAMES.into_iter().find(tells_apart);
     lists.map(|items| {
@@ -55,8 +54,7 @@ pub fn labels(lists: [&[Value]; 2]) -> [Vec<String>; 2] {
 }
 
 /// All that names an element, in one text; `None` where nothing does.
-#[must_use]
-pub fn all_names(item: &Value) -> Option<String> {
+pub(crate) fn all_names(item: &Value) -> Option<String> {
     let names: Vec<String> = NAMES.into_iter().filter_map(|name| name_in(item, name)).collect();
     (!names.is_empty()).then(|| names.join(", "))
 }

@@ -52,7 +52,7 @@ const CHANGES: [ApiKey; 7] = [
 
 /// What one call was answered.
 #[derive(Debug)]
-pub struct Answer {
+pub(crate) struct Answer {
     /// Its area, what it is for, and its version, such as `topics/create nothing v7`.
     pub call: String,
     /// The answer without what differs by nature.
@@ -63,7 +63,7 @@ pub struct Answer {
 type Said<A> = Result<A, Value>;
 
 /// A request on its way over a connection of its own.
-pub struct Pending<R> {
+pub(crate) struct Pending<R> {
     link: Option<io::Result<Connection>>,
     /// In which the answer is read.
     version: i16,
@@ -71,7 +71,7 @@ pub struct Pending<R> {
 }
 
 /// The script's side of one broker.
-pub struct Session {
+pub(crate) struct Session {
     /// Where it listens. In a rehearsal nobody does: requests are written, and answers are empty.
     address: Option<SocketAddr>,
     link: Option<Connection>,
@@ -84,26 +84,23 @@ pub struct Session {
 
 impl Session {
     /// With the broker at that address, or a rehearsal.
-    #[must_use]
-    pub fn new(address: Option<SocketAddr>) -> Self {
+    pub(crate) fn new(address: Option<SocketAddr>) -> Self {
         let (link, answers) = (None, Vec::new());
         Self { address, link, correlation_id: 0, area: "", answers, settled: 0 }
     }
 
     /// The broker's port, or 0 in a rehearsal.
-    #[must_use]
-    pub fn port(&self) -> u16 {
+    pub(crate) fn port(&self) -> u16 {
         self.address.map_or(0, |address| address.port())
     }
 
     /// Goes on to another area of the script.
-    pub fn enter(&mut self, area: &'static str) {
+    pub(crate) fn enter(&mut self, area: &'static str) {
         self.area = area;
     }
 
     /// All that was answered, in order.
-    #[must_use]
-    pub fn answers(self) -> Vec<Answer> {
+    pub(crate) fn answers(self) -> Vec<Answer> {
         self.answers
     }
 
@@ -111,7 +108,7 @@ impl Session {
     ///
     /// # Panics
     /// The version cannot say what the request does, which a rehearsal finds.
-    pub fn call<R>(&mut self, name: &str, version: i16, request: &R) -> R::Response
+    pub(crate) fn call<R>(&mut self, name: &str, version: i16, request: &R) -> R::Response
     where
         R: RequestResponsePair<Response: Default + Debug>,
     {
@@ -120,7 +117,7 @@ impl Session {
 
     /// As [`Session::call`], again and again until the answer is the one that is waited for. Only
     /// the last one is written down.
-    pub fn call_until<R>(
+    pub(crate) fn call_until<R>(
         &mut self,
         name: &str,
         version: i16,
@@ -135,7 +132,7 @@ impl Session {
     }
 
     /// As [`Session::call`], for what only leads to the next call and is not compared.
-    pub fn ask<R>(&mut self, version: i16, request: &R) -> R::Response
+    pub(crate) fn ask<R>(&mut self, version: i16, request: &R) -> R::Response
     where
         R: RequestResponsePair<Response: Default + Debug>,
     {
@@ -143,7 +140,7 @@ impl Session {
     }
 
     /// As [`Session::call_until`], not compared either.
-    pub fn ask_until<R>(
+    pub(crate) fn ask_until<R>(
         &mut self,
         version: i16,
         request: &R,
@@ -156,7 +153,7 @@ impl Session {
     }
 
     /// Sends a request that has no answer, over the connection of the next call.
-    pub fn tell<R: KafkaRequest>(&mut self, version: i16, request: &R) {
+    pub(crate) fn tell<R: KafkaRequest>(&mut self, version: i16, request: &R) {
         let frame = self.frame(version, request);
         if let Some(address) = self.address {
             self.link = sent(self.link.take(), address, &frame).ok();
@@ -164,19 +161,19 @@ impl Session {
     }
 
     /// Sends a request that may wait for what is called meanwhile.
-    pub fn begin<R: KafkaRequest>(&mut self, version: i16, request: &R) -> Pending<R> {
+    pub(crate) fn begin<R: KafkaRequest>(&mut self, version: i16, request: &R) -> Pending<R> {
         let frame = self.frame(version, request);
         self.begin_as(version, &frame)
     }
 
     /// Sends bytes that no client would; `version` is that of the answer, if one comes.
-    pub fn begin_as<R>(&mut self, version: i16, frame: &[u8]) -> Pending<R> {
+    pub(crate) fn begin_as<R>(&mut self, version: i16, frame: &[u8]) -> Pending<R> {
         let link = self.address.map(|address| sent(None, address, frame));
         Pending { link, version, request: PhantomData }
     }
 
     /// Waits for the answer to what was begun and writes it down.
-    pub fn finish<R>(&mut self, name: &str, pending: Pending<R>) -> R::Response
+    pub(crate) fn finish<R>(&mut self, name: &str, pending: Pending<R>) -> R::Response
     where
         R: RequestResponsePair<Response: Default + Debug>,
     {
@@ -233,7 +230,7 @@ impl Session {
     /// Kafka's controller answers once a change is written, and its brokers take it up afterwards,
     /// one image after the other. What was changed before a quota that is known is known as well,
     /// and in use once the next image is known.
-    pub fn settle(&mut self) {
+    pub(crate) fn settle(&mut self) {
         if self.address.is_none() {
             return;
         }

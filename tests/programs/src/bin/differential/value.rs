@@ -8,7 +8,7 @@ use std::fmt::{self, Debug, Display};
 
 /// A part of an answer.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Value {
+pub(crate) enum Value {
     /// A number, a truth value, an id, or `null`.
     Word(String),
     /// A string.
@@ -26,8 +26,7 @@ impl Value {
     ///
     /// # Panics
     /// It prints in a way that is not known here.
-    #[must_use]
-    pub fn of(message: &impl Debug) -> Self {
+    pub(crate) fn of(message: &impl Debug) -> Self {
         let text = format!("{message:?}");
         let mut printed = Printed { rest: text.as_bytes() };
         let value = printed.value();
@@ -36,8 +35,7 @@ impl Value {
     }
 
     /// The text of a word or string.
-    #[must_use]
-    pub fn single(&self) -> Option<&str> {
+    pub(crate) fn single(&self) -> Option<&str> {
         match self {
             Self::Word(text) | Self::Text(text) => Some(text),
             _ => None,
@@ -45,8 +43,7 @@ impl Value {
     }
 
     /// It as text, a list in alphabetical order.
-    #[must_use]
-    pub fn unordered(&self) -> String {
+    pub(crate) fn unordered(&self) -> String {
         let Self::List(items) = self else { return self.to_string() };
         let mut items: Vec<_> = items.iter().map(ToString::to_string).collect();
         items.sort_unstable();
@@ -54,8 +51,7 @@ impl Value {
     }
 
     /// The field of that name, where there are fields.
-    #[must_use]
-    pub fn field(&self, name: &str) -> Option<&Self> {
+    pub(crate) fn field(&self, name: &str) -> Option<&Self> {
         let Self::Fields(fields) = self else { return None };
         fields.iter().find(|(field, _)| field == name).map(|(_, value)| value)
     }

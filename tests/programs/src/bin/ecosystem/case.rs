@@ -31,7 +31,7 @@ const QUIET: Duration = Duration::from_secs(3);
 const AGE_MINUTES: i64 = 10;
 
 /// A program and what it is to do.
-pub struct Case {
+pub(crate) struct Case {
     /// Its name on the command line.
     pub name: &'static str,
     /// Its folder in `tests/ecosystem`.
@@ -47,7 +47,7 @@ pub struct Case {
 }
 
 /// A kind of program.
-pub enum Program {
+pub(crate) enum Program {
     /// In Java.
     Java(Java),
     /// A script in Python, with its packages in `requirements.txt`.
@@ -63,7 +63,7 @@ impl Case {
     ///
     /// # Errors
     /// The package managers' and compilers'.
-    pub fn install(&self) -> Outcome<PathBuf> {
+    pub(crate) fn install(&self) -> Outcome<PathBuf> {
         let home = install::cache("ecosystem")?.join(self.folder);
         let folder = self.sources();
         match &self.program {
@@ -93,8 +93,7 @@ impl Case {
     }
 
     /// Where its own files are.
-    #[must_use]
-    pub fn sources(&self) -> PathBuf {
+    pub(crate) fn sources(&self) -> PathBuf {
         process::sources(self.folder)
     }
 
@@ -103,7 +102,12 @@ impl Case {
     ///
     /// # Errors
     /// It does not leave what is wanted, or not in time.
-    pub fn run(&self, home: &Path, is_kafka: bool, transcript: &mut Transcript) -> Outcome<()> {
+    pub(crate) fn run(
+        &self,
+        home: &Path,
+        is_kafka: bool,
+        transcript: &mut Transcript,
+    ) -> Outcome<()> {
         let settings = [("group.initial.rebalance.delay.ms", "0")];
         let server = Server::start_one(is_kafka, None, None, &settings);
         let folder = fresh_folder("ecosystem");

@@ -37,7 +37,7 @@ const SPARK: Program = Program::Java(Java {
 });
 
 /// The cases.
-pub const ALL: [Case; 16] = [
+pub(crate) const ALL: [Case; 16] = [
     Case {
         name: "streams",
         folder: "streams",

@@ -5,20 +5,18 @@ use std::collections::BTreeSet;
 use millrace_tests::install::Outcome;
 
 /// The `message` field of an event.
-#[must_use]
-pub fn message(id: usize) -> String {
+pub(crate) fn message(id: usize) -> String {
     format!("event {id} from Zürich")
 }
 
 /// An event as one line of JSON.
-#[must_use]
-pub fn json(id: usize) -> String {
+pub(crate) fn json(id: usize) -> String {
     format!(r#"{{"id":{id},"message":"{}"}}"#, message(id))
 }
 
 /// What a system has received.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Tally {
+pub(crate) struct Tally {
     /// The number of different events.
     pub distinct: usize,
     /// The number of further copies.
@@ -27,7 +25,7 @@ pub struct Tally {
 
 impl Tally {
     /// Counts `received`. Fails if a line is not one of the first `sent` events, byte for byte.
-    pub fn of(received: &[String], sent: usize) -> Outcome<Self> {
+    pub(crate) fn of(received: &[String], sent: usize) -> Outcome<Self> {
         let mut ids = BTreeSet::new();
         for line in received {
             let id = line.split([':', ',']).nth(1).and_then(|it| it.parse().ok());

@@ -51,7 +51,7 @@ const SETTINGS: [(&str, &str); 5] = [
 ];
 
 /// Fetches and builds a system once, and returns its folder.
-pub fn install(system: &System) -> Outcome<PathBuf> {
+pub(crate) fn install(system: &System) -> Outcome<PathBuf> {
     let home = install::cache("ecosystem")?.join(system.name);
     Java::install(system.name, &process::sources(system.name), &home)?;
     if let Route::TableToTopic(_) = system.route {
@@ -61,7 +61,7 @@ pub fn install(system: &System) -> Outcome<PathBuf> {
 }
 
 /// Runs a system against fresh clusters, and returns a line that says what it has received.
-pub fn run(system: &System, home: &Path, transcript: &mut Transcript) -> Outcome<String> {
+pub(crate) fn run(system: &System, home: &Path, transcript: &mut Transcript) -> Outcome<String> {
     let folder = fresh_folder("ecosystem");
     let (mut run, command) = Run::start(system, home, folder.path())?;
     let judged = run.judge(system);

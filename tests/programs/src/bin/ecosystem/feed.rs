@@ -19,7 +19,7 @@ use millrace_tests::install::Outcome;
 use crate::{events, postgres::Postgres};
 
 /// The topic that systems read.
-pub const TOPIC: &str = "events";
+pub(crate) const TOPIC: &str = "events";
 
 /// The feed sends this many events after each `PAUSE`, which makes at most 200 a second.
 const STEP: usize = 10;
@@ -37,14 +37,14 @@ struct Progress {
 }
 
 /// A feed. It starts paused.
-pub struct Feed {
+pub(crate) struct Feed {
     progress: Arc<Progress>,
     thread: Option<JoinHandle<()>>,
 }
 
 impl Feed {
     /// Writes to [`TOPIC`] with an idempotent producer, so that the topic has no duplicates.
-    pub fn to_topic(bootstrap: &str) -> Outcome<Self> {
+    pub(crate) fn to_topic(bootstrap: &str) -> Outcome<Self> {
         let producer = Producer::connect(ProducerConfig::new(bootstrap))?;
         Ok(Self::start(move |ids, progress| {
             for id in ids {
@@ -64,8 +64,7 @@ impl Feed {
     }
 
     /// Inserts rows into the server's table. The server stops with the feed.
-    #[must_use]
-    pub fn to_table(postgres: Postgres) -> Self {
+    pub(crate) fn to_table(postgres: Postgres) -> Self {
         Self::start(move |ids, _| postgres.insert(ids))
     }
 
@@ -89,12 +88,12 @@ impl Feed {
     }
 
     /// Lets it continue until it has sent `count` events in all.
-    pub fn send_up_to(&self, count: usize) {
+    pub(crate) fn send_up_to(&self, count: usize) {
         self.progress.limit.store(count, Ordering::SeqCst);
     }
 
     /// The number of events that it has sent. Fails if a write has failed.
-    pub fn sent(&self) -> Outcome<usize> {
+    pub(crate) fn sent(&self) -> Outcome<usize> {
         match self.progress.end.get() {
             Some(error) => Err(format!("the feed failed: {error}").into()),
             None => Ok(self.progress.sent.load(Ordering::SeqCst)),

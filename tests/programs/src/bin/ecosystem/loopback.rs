@@ -5,7 +5,7 @@ use std::{net::IpAddr, process::Command};
 use millrace_tests::install::{self, Outcome};
 
 /// Fails if the process has a TCP or UDP socket on any other address, or on all addresses.
-pub fn check(pid: u32) -> Outcome<()> {
+pub(crate) fn check(pid: u32) -> Outcome<()> {
     install::debian("ss", &["iproute2"])?;
     let sockets = Command::new("ss").arg("-Htuanp").output()?.stdout;
     check_listing(&String::from_utf8_lossy(&sockets), pid)

@@ -21,7 +21,7 @@ use crate::{events, process::Process};
 const NOBODY: u32 = 65_534;
 
 /// Returns the folder of PostgreSQL's programs, and installs them if they are missing.
-pub fn install() -> Outcome<PathBuf> {
+pub(crate) fn install() -> Outcome<PathBuf> {
     let find = || {
         let versions = fs::read_dir("/usr/lib/postgresql").ok()?.flatten();
         versions.map(|it| it.path().join("bin")).filter(|it| it.join("initdb").exists()).max()
@@ -33,7 +33,7 @@ pub fn install() -> Outcome<PathBuf> {
 }
 
 /// A running server.
-pub struct Postgres {
+pub(crate) struct Postgres {
     programs: PathBuf,
     port: u16,
     server: Process,
@@ -42,7 +42,7 @@ pub struct Postgres {
 
 impl Postgres {
     /// Starts it on this port of loopback, and creates the table.
-    pub fn start(port: u16) -> Outcome<Self> {
+    pub(crate) fn start(port: u16) -> Outcome<Self> {
         let programs = install()?;
         // The user `nobody` may be unable to reach the build's folder.
         let folder = tempfile::tempdir()?;
@@ -62,7 +62,7 @@ impl Postgres {
     }
 
     /// Inserts these events in one transaction.
-    pub fn insert(&self, ids: Range<usize>) -> Outcome<()> {
+    pub(crate) fn insert(&self, ids: Range<usize>) -> Outcome<()> {
         let rows: Vec<_> = ids.map(|id| format!("({id}, '{}')", events::message(id))).collect();
         self.execute(&format!("INSERT INTO events VALUES {}", rows.join(",")))
     }

@@ -12,13 +12,12 @@ use millrace_tests::{install::Outcome, kernel};
 const CONFIGURATION: [&str; 4] = ["conf", "json", "properties", "xml"];
 
 /// The folder `name` of `tests/ecosystem`.
-#[must_use]
-pub fn sources(name: &str) -> PathBuf {
+pub(crate) fn sources(name: &str) -> PathBuf {
     millrace_tests::folder().join("ecosystem").join(name)
 }
 
 /// Copies the configuration files in `sources` to `folder`. `fill` replaces their placeholders.
-pub fn copy_configuration(
+pub(crate) fn copy_configuration(
     sources: &Path,
     folder: &Path,
     fill: impl Fn(&str) -> String,
@@ -34,14 +33,14 @@ pub fn copy_configuration(
 }
 
 /// A running program. It is killed with its children when it is dropped.
-pub struct Process {
+pub(crate) struct Process {
     child: Child,
     log: PathBuf,
 }
 
 impl Process {
     /// Starts a program, with all its output in the file `log`.
-    pub fn start(command: &mut Command, log: PathBuf) -> Outcome<Self> {
+    pub(crate) fn start(command: &mut Command, log: PathBuf) -> Outcome<Self> {
         let out = File::create(&log)?;
         let error = out.try_clone()?;
         kernel::end_with_parent(command);
@@ -50,18 +49,17 @@ impl Process {
     }
 
     /// Its process ID.
-    #[must_use]
-    pub fn id(&self) -> u32 {
+    pub(crate) fn id(&self) -> u32 {
         self.child.id()
     }
 
     /// Its exit status, if it has ended.
-    pub fn status(&mut self) -> Outcome<Option<ExitStatus>> {
+    pub(crate) fn status(&mut self) -> Outcome<Option<ExitStatus>> {
         Ok(self.child.try_wait()?)
     }
 
     /// Its output so far.
-    pub fn log(&self) -> Outcome<String> {
+    pub(crate) fn log(&self) -> Outcome<String> {
         Ok(String::from_utf8_lossy(&fs::read(&self.log)?).into_owned())
     }
 }

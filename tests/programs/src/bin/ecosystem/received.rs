@@ -13,7 +13,7 @@ use millrace_tests::install::Outcome;
 const PAUSE: Duration = Duration::from_millis(200);
 
 /// Where the records are.
-pub enum Received {
+pub(crate) enum Received {
     /// In a file, which the system's program keeps replacing with the contents of its store.
     File(PathBuf),
     /// In a topic.
@@ -22,7 +22,7 @@ pub enum Received {
 
 impl Received {
     /// Forgets what was read from a topic, so that all of it is read again. A file always is.
-    pub fn start_again(&mut self) -> Outcome<()> {
+    pub(crate) fn start_again(&mut self) -> Outcome<()> {
         if let Self::Topic(topic) = self {
             **topic = Topic::connect(&topic.bootstrap, topic.name)?;
         }
@@ -30,7 +30,7 @@ impl Received {
     }
 
     /// Waits for a moment, and returns all records so far.
-    pub fn read(&mut self) -> Outcome<Vec<String>> {
+    pub(crate) fn read(&mut self) -> Outcome<Vec<String>> {
         thread::sleep(PAUSE);
         match self {
             Self::File(path) => match fs::read_to_string(path) {
@@ -43,7 +43,7 @@ impl Received {
 }
 
 /// The committed records of a topic that the system creates.
-pub struct Topic {
+pub(crate) struct Topic {
     bootstrap: String,
     name: &'static str,
     /// It looks for the topic, and is gone once the consumer has its partitions.
@@ -54,7 +54,7 @@ pub struct Topic {
 
 impl Topic {
     /// Connects to the cluster. The topic need not exist yet.
-    pub fn connect(bootstrap: &str, name: &'static str) -> Outcome<Self> {
+    pub(crate) fn connect(bootstrap: &str, name: &'static str) -> Outcome<Self> {
         let mut config = ConsumerConfig::new(bootstrap);
         config.set("auto.offset.reset", "earliest")?;
         config.set("isolation.level", "read_committed")?;

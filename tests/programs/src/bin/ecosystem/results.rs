@@ -24,7 +24,7 @@ const LOOK: Duration = Duration::from_millis(200);
 ///
 /// # Errors
 /// The broker's.
-pub fn give(bootstrap: &str, start_ms: i64) -> Outcome<()> {
+pub(crate) fn give(bootstrap: &str, start_ms: i64) -> Outcome<()> {
     let mut admin = Admin::connect(ClientConfig::new(bootstrap))?;
     for (name, partitions) in words::TOPICS {
         admin.create_topic(&NewTopic { partitions, ..NewTopic::new(name) }, false)?;
@@ -47,7 +47,7 @@ pub fn give(bootstrap: &str, start_ms: i64) -> Outcome<()> {
 }
 
 /// All that is read so far.
-pub struct Results {
+pub(crate) struct Results {
     consumer: Consumer,
     folder: PathBuf,
     records: Vec<Record>,
@@ -58,7 +58,7 @@ impl Results {
     ///
     /// # Errors
     /// The broker's.
-    pub fn connect(bootstrap: &str, folder: &Path) -> Outcome<Self> {
+    pub(crate) fn connect(bootstrap: &str, folder: &Path) -> Outcome<Self> {
         let mut config = ConsumerConfig::new(bootstrap);
         config.set("auto.offset.reset", "earliest")?;
         config.set("isolation.level", "read_committed")?;
@@ -74,7 +74,10 @@ impl Results {
     ///
     /// # Errors
     /// The broker's.
-    pub fn difference(&mut self, wanted: &[(Source, Vec<String>)]) -> Outcome<Option<String>> {
+    pub(crate) fn difference(
+        &mut self,
+        wanted: &[(Source, Vec<String>)],
+    ) -> Outcome<Option<String>> {
         self.records.extend(self.consumer.poll(LOOK)?);
         let differs = |(source, lines): &&(Source, Vec<String>)| self.lines(*source) != *lines;
         let tell = |(source, lines): &(Source, Vec<String>)| {

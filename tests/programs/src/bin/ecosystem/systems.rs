@@ -3,7 +3,7 @@
 use millrace_tests::java::Java;
 
 /// A system and its integration with Kafka.
-pub struct System {
+pub(crate) struct System {
     /// Its name on the command line, its folder in `tests/ecosystem` and its profile in `pom.xml`.
     pub name: &'static str,
     /// The program that runs it.
@@ -20,7 +20,7 @@ pub struct System {
 
 /// Where a system gets records, and where it puts them.
 #[derive(Clone, Copy)]
-pub enum Route {
+pub(crate) enum Route {
     /// From the feed's topic to a store of its own.
     TopicToStore,
     /// From the feed's topic to this topic.
@@ -40,7 +40,7 @@ const HBASE_OPTIONS: &[&str] = &[
 ];
 
 /// The systems, in the order in which they run.
-pub const ALL: [System; 6] = [
+pub(crate) const ALL: [System; 6] = [
     System {
         name: "storm",
         program: Java { class: "Copy", heap_mib: 768, options: &[] },

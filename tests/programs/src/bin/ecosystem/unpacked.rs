@@ -11,7 +11,7 @@ use std::{
 use millrace_tests::install::{self, Outcome, run};
 
 /// One program.
-pub struct Unpacked {
+pub(crate) struct Unpacked {
     /// Its packages; what they need and the machine lacks comes with them.
     pub packages: &'static [&'static str],
     /// The program's place in them.
@@ -21,14 +21,14 @@ pub struct Unpacked {
 }
 
 /// In arguments, the folder of the program's plug-ins.
-pub const MODULES: &str = "@MODULES@";
+pub(crate) const MODULES: &str = "@MODULES@";
 
 impl Unpacked {
     /// Fetches and unpacks the packages into `home`.
     ///
     /// # Errors
     /// The package manager's.
-    pub fn install(&self, home: &Path) -> Outcome<()> {
+    pub(crate) fn install(&self, home: &Path) -> Outcome<()> {
         install::once(home, &self.packages.join(" "), |home| {
             // apt keeps there what is not complete yet.
             fs::create_dir_all(home.join("partial"))?;
@@ -52,7 +52,7 @@ impl Unpacked {
     ///
     /// # Errors
     /// The plug-in is not there.
-    pub fn command(&self, home: &Path) -> Outcome<(Command, String)> {
+    pub(crate) fn command(&self, home: &Path) -> Outcome<(Command, String)> {
         let root = home.join("root");
         let mut folders = BTreeSet::new();
         find_libraries(&root, &mut folders)?;

@@ -6,16 +6,16 @@
 use std::collections::BTreeMap;
 
 /// All topics of a run, with their partitions.
-pub const TOPICS: [(&str, i32); 5] =
+pub(crate) const TOPICS: [(&str, i32); 5] =
     [(LINES_TOPIC, 2), (COLOURS_TOPIC, 2), ("counts", 2), ("painted", 2), ("shipped", 1)];
 
 /// Where the text is, one record a line.
-pub const LINES_TOPIC: &str = "lines";
+pub(crate) const LINES_TOPIC: &str = "lines";
 /// Where colours are by their words.
-pub const COLOURS_TOPIC: &str = "colours";
+pub(crate) const COLOURS_TOPIC: &str = "colours";
 
 /// The text; also in the file `lines.txt`.
-pub const LINES: [&str; 7] = [
+pub(crate) const LINES: [&str; 7] = [
     "the quick brown fox jumps over the lazy dog",
     "the dog sleeps on",
     "a fox needs no bridge over a ditch",
@@ -26,7 +26,7 @@ pub const LINES: [&str; 7] = [
 ];
 
 /// Colours of some of its words.
-pub const COLOURS: [(&str, &str); 2] = [("dog", "black"), ("fox", "red")];
+pub(crate) const COLOURS: [(&str, &str); 2] = [("dog", "black"), ("fox", "red")];
 
 /// Between two lines: three of them are in a minute.
 const LINE_MS: i64 = 20_000;
@@ -34,7 +34,7 @@ const MINUTE_MS: i64 = 60_000;
 
 /// Where a program leaves something.
 #[derive(Clone, Copy, Debug)]
-pub enum Source {
+pub(crate) enum Source {
     /// A topic of which only the last value of each key counts.
     Table(&'static str),
     /// A topic of values in their order.
@@ -44,23 +44,21 @@ pub enum Source {
 }
 
 /// What is to be where.
-pub type Wanted = Vec<(Source, Vec<String>)>;
+pub(crate) type Wanted = Vec<(Source, Vec<String>)>;
 
 /// The lines with their times in ms, the first at `start_ms`.
-pub fn timed(start_ms: i64) -> impl Iterator<Item = (i64, &'static str)> {
+pub(crate) fn timed(start_ms: i64) -> impl Iterator<Item = (i64, &'static str)> {
     (0..).zip(LINES).map(move |(number, line): (i64, _)| (start_ms + number * LINE_MS, line))
 }
 
 /// How often each word is there.
-#[must_use]
-pub fn counts(_start_ms: i64) -> Wanted {
+pub(crate) fn counts(_start_ms: i64) -> Wanted {
     let words = LINES.into_iter().flat_map(|line| line.split(' ')).map(str::to_owned);
     vec![(Source::Table("counts"), tally(words))]
 }
 
 /// The same by minute, and the words that have a colour with it; `start_ms` begins a minute.
-#[must_use]
-pub fn counts_by_minute_and_colours(start_ms: i64) -> Wanted {
+pub(crate) fn counts_by_minute_and_colours(start_ms: i64) -> Wanted {
     let words = timed(start_ms).flat_map(|(time_ms, line)| {
         let minute_ms = time_ms - time_ms % MINUTE_MS;
         line.split(' ').map(move |word| format!("{word}@{minute_ms}"))
@@ -70,21 +68,18 @@ pub fn counts_by_minute_and_colours(start_ms: i64) -> Wanted {
 }
 
 /// The lines of the file, each as a record.
-#[must_use]
-pub fn shipped(_start_ms: i64) -> Wanted {
+pub(crate) fn shipped(_start_ms: i64) -> Wanted {
     vec![(Source::Topic("shipped"), LINES.map(str::to_owned).to_vec())]
 }
 
 /// The same, and a file made of those records.
-#[must_use]
-pub fn shipped_and_copied(start_ms: i64) -> Wanted {
+pub(crate) fn shipped_and_copied(start_ms: i64) -> Wanted {
     let copy = (Source::File("copy.txt"), LINES.map(str::to_owned).to_vec());
     [shipped(start_ms), vec![copy]].concat()
 }
 
 /// Nothing but that the program ends well.
-#[must_use]
-pub fn nothing(_start_ms: i64) -> Wanted {
+pub(crate) fn nothing(_start_ms: i64) -> Wanted {
     Vec::new()
 }
 

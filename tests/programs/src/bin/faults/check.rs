@@ -17,11 +17,11 @@ const HEADER_BYTES: usize = 61;
 
 /// The bytes of a record batch, a header at least.
 #[derive(Clone, Debug)]
-pub struct Batch(pub Vec<u8>);
+pub(crate) struct Batch(pub Vec<u8>);
 
 impl Batch {
     /// The whole batches that `bytes` begin with.
-    pub fn split(mut bytes: &[u8]) -> Vec<Self> {
+    pub(crate) fn split(mut bytes: &[u8]) -> Vec<Self> {
         let next = || {
             let length = Reader::new(bytes.get(LENGTH_AT..)?).array_length().ok()?;
             let (batch, rest) = bytes.split_at_checked(COUNTED_FROM + length)?;
@@ -32,17 +32,17 @@ impl Batch {
     }
 
     /// The same at another offset.
-    pub fn at(&self, offset: i64) -> Self {
+    pub(crate) fn at(&self, offset: i64) -> Self {
         Self([&offset.to_be_bytes(), &self.0[LENGTH_AT..]].concat())
     }
 
     /// How many records it claims to have.
-    pub fn records(&self) -> i32 {
+    pub(crate) fn records(&self) -> i32 {
         Reader::new(&self.0[RECORDS_AT..]).i32().expect("a whole header")
     }
 
     /// The offset behind its last record.
-    pub fn end(&self) -> i64 {
+    pub(crate) fn end(&self) -> i64 {
         self.offset().saturating_add(self.records().into())
     }
 
@@ -62,7 +62,7 @@ impl Batch {
 
 /// What must never happen to a batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Harm {
+pub(crate) enum Harm {
     /// It was acknowledged or served at an offset, and is not there.
     Lost,
     /// It is there once more.
@@ -73,7 +73,7 @@ pub enum Harm {
 
 /// All harm in `log`, a partition from offset `start` on, with the offsets. `promised` is what was
 /// acknowledged or served earlier, each at its offset.
-pub fn harms<'a>(
+pub(crate) fn harms<'a>(
     log: &[Batch],
     start: i64,
     sent: impl IntoIterator<Item = &'a Batch>,
@@ -109,7 +109,7 @@ pub fn harms<'a>(
 }
 
 /// Most bytes that a partition can have had from offset `start` on.
-pub fn bytes_from<'a>(
+pub(crate) fn bytes_from<'a>(
     start: i64,
     sent: impl IntoIterator<Item = &'a Batch>,
     promised: impl IntoIterator<Item = &'a Batch>,

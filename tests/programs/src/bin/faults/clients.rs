@@ -24,13 +24,13 @@ use millrace_tests::{
 use crate::check::Batch;
 
 /// What all write and read.
-pub const TOPIC: &str = "faults";
+pub(crate) const TOPIC: &str = "faults";
 
 /// A broker knows a producer's last five batches; one is for that which is sent again on purpose.
 const IN_FLIGHT_MAX: usize = 4;
 
 /// Writes to one partition.
-pub struct Producer {
+pub(crate) struct Producer {
     /// Where to.
     pub partition: i32,
     /// Each batch once, in order.
@@ -48,7 +48,7 @@ pub struct Producer {
 
 impl Producer {
     /// One that is idempotent if it has an id.
-    pub fn new(partition: i32, id: Option<i64>, random: Random) -> Outcome<Self> {
+    pub(crate) fn new(partition: i32, id: Option<i64>, random: Random) -> Outcome<Self> {
         let mut next = BatchOptions::default();
         if let Some(id) = id {
             (next.producer_id, next.producer_epoch, next.base_sequence) = (ProducerId(id), 0, 0);
@@ -68,19 +68,24 @@ impl Producer {
     }
 
     /// How many of its records are acknowledged.
-    pub fn records(&self) -> usize {
+    pub(crate) fn records(&self) -> usize {
         let records = |batch: &Batch| batch.records().unsigned_abs() as usize;
         self.sent[..self.acknowledged].iter().map(records).sum()
     }
 
     /// How many of its batches are not.
-    pub fn unanswered(&self) -> usize {
+    pub(crate) fn unanswered(&self) -> usize {
         self.sent.len() - self.acknowledged
     }
 
     /// Sends again what has no answer, then `more` new batches, and counts the answers. It begins
     /// with the last batch that has one, as if that had been lost: so each start is tempted.
-    pub fn run(&mut self, broker: SocketAddr, more: usize, answers: &AtomicUsize) -> Outcome<()> {
+    pub(crate) fn run(
+        &mut self,
+        broker: SocketAddr,
+        more: usize,
+        answers: &AtomicUsize,
+    ) -> Outcome<()> {
         let mut link = Connection::open(broker)?;
         let end = self.sent.len() + more;
         let first = self.acknowledged.saturating_sub(1);
@@ -126,7 +131,7 @@ impl Producer {
 }
 
 /// Reads one partition.
-pub struct Reader {
+pub(crate) struct Reader {
     /// Which one.
     pub partition: i32,
     /// Where the partition began when it was last asked.
@@ -139,12 +144,12 @@ pub struct Reader {
 
 impl Reader {
     /// One that has read nothing.
-    pub fn new(partition: i32) -> Self {
+    pub(crate) fn new(partition: i32) -> Self {
         Self { partition, start: 0, log: Vec::new(), passed: Vec::new() }
     }
 
     /// Reads all that there is.
-    pub fn catch_up(&mut self, link: &mut Connection) -> Outcome<()> {
+    pub(crate) fn catch_up(&mut self, link: &mut Connection) -> Outcome<()> {
         let end = link.end_offset(TOPIC, self.partition)?;
         while self.end() < end {
             self.read(link)?;
@@ -153,7 +158,7 @@ impl Reader {
     }
 
     /// Reads what comes, until the broker fails.
-    pub fn follow(&mut self, broker: SocketAddr) -> Outcome<()> {
+    pub(crate) fn follow(&mut self, broker: SocketAddr) -> Outcome<()> {
         let mut link = Connection::open(broker)?;
         loop {
             self.read(&mut link)?;

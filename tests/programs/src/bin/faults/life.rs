@@ -56,7 +56,7 @@ const JOURNAL_ALARM: &str = "may have lost acknowledged records";
 
 /// What a life is to be.
 #[derive(Clone, Copy)]
-pub struct Plan {
+pub(crate) struct Plan {
     /// Its faults.
     pub suite: Suite,
     /// What is wrong on purpose.
@@ -79,13 +79,13 @@ impl Plan {
     }
 
     /// Whether its time is used up.
-    pub fn is_over(&self) -> bool {
+    pub(crate) fn is_over(&self) -> bool {
         self.deadline.is_some_and(|deadline| Instant::now() > deadline)
     }
 }
 
 /// Lives one life; what was done and found, and what ended it early.
-pub fn live(plan: Plan) -> (Tally, Outcome<()>) {
+pub(crate) fn live(plan: Plan) -> (Tally, Outcome<()>) {
     let mut folder = broker::fresh_folder("faults");
     let data_dir = folder.path().join("data");
     let mut life = Life {

@@ -12,7 +12,7 @@ use crate::clients::TOPIC;
 const COPY: &str = "copy";
 
 /// Copies the partitions with reflinks, so that each later overwrite is copy-on-write.
-pub fn copy_with_reflinks(data_dir: &Path) -> Outcome<()> {
+pub(crate) fn copy_with_reflinks(data_dir: &Path) -> Outcome<()> {
     let script =
         format!("rm -rf {COPY} && mkdir {COPY} && cp -a --reflink=always {TOPIC}-* {COPY}");
     // The copy fails if a seal renames or removes a file meanwhile.
@@ -23,13 +23,13 @@ pub fn copy_with_reflinks(data_dir: &Path) -> Outcome<()> {
 }
 
 /// Removes what [`copy_with_reflinks`] has made.
-pub fn remove_copy(data_dir: &Path) -> Outcome<()> {
+pub(crate) fn remove_copy(data_dir: &Path) -> Outcome<()> {
     run(Command::new("rm").arg("-rf").arg(data_dir.join(COPY)))
 }
 
 /// Turns the zero-filled space of all segments into holes. No append may be in flight: the tool
 /// could read zeros and then punch out the records that have replaced them.
-pub fn dig_holes(data_dir: &Path) -> Outcome<()> {
+pub(crate) fn dig_holes(data_dir: &Path) -> Outcome<()> {
     let mut find = Command::new("find");
     find.arg(data_dir).args(["-ignore_readdir_race", "-path", &format!("*/{TOPIC}-*/*.log")]);
     let segments = find.output()?.stdout;

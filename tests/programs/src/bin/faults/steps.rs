@@ -22,7 +22,7 @@ const ROUNDS_OF_LOGS: usize = 10;
 const ROUND_SEEDS: u64 = 100;
 
 /// The planted bugs, then rounds until the cycles or the time of `plan` are used up.
-pub fn run(plan: Plan) -> (Tally, Outcome<()>) {
+pub(crate) fn run(plan: Plan) -> (Tally, Outcome<()>) {
     let mut tally = Tally::default();
     let outcome = rounds(plan, &mut tally);
     tally.failed = usize::from(outcome.is_err());

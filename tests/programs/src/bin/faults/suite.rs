@@ -6,7 +6,7 @@ use crate::check::Harm;
 
 /// A kind of fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub enum Suite {
+pub(crate) enum Suite {
     /// kill -9, on the disk of the build
     Kill,
     /// Power cuts below ext4
@@ -23,7 +23,7 @@ pub enum Suite {
 
 impl Suite {
     /// Its name.
-    pub fn name(self) -> &'static str {
+    pub(crate) fn name(self) -> &'static str {
         match self {
             Self::Kill => "kill",
             Self::Ext4 => "ext4",
@@ -35,7 +35,7 @@ impl Suite {
     }
 
     /// That of its own disk, if it has one.
-    pub fn file_system(self) -> Option<&'static str> {
+    pub(crate) fn file_system(self) -> Option<&'static str> {
         match self {
             Self::Kill | Self::Steps => None,
             Self::Ext4 | Self::FlushExt4 => Some("ext4"),
@@ -44,7 +44,7 @@ impl Suite {
     }
 
     /// What its lives choose from.
-    pub fn spaces(self) -> &'static [Space] {
+    pub(crate) fn spaces(self) -> &'static [Space] {
         use Space::{Journaled, Punched, Recycled, Reserved, Shared, Zeroed};
         match self {
             Self::FlushExt4 => &[Recycled, Reserved, Zeroed, Journaled, Punched],
@@ -55,7 +55,7 @@ impl Suite {
     }
 
     /// What it has to catch, and by what harm.
-    pub fn bugs(self) -> &'static [(Bug, Harm)] {
+    pub(crate) fn bugs(self) -> &'static [(Bug, Harm)] {
         match self {
             Self::Kill => &[(Bug::NoIdempotence, Harm::Doubled)],
             Self::Steps => &[],
@@ -68,7 +68,7 @@ impl Suite {
 
 /// What the appends of a life go into.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Space {
+pub(crate) enum Space {
     /// Zeros that were written ahead.
     Zeroed,
     /// Extents that were never written, as one log grows so fast.
@@ -85,7 +85,7 @@ pub enum Space {
 
 /// Planted around the broker, which is the one that users get.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Bug {
+pub(crate) enum Bug {
     /// The topic's `flush.messages` is relaxed.
     AcknowledgeBeforeFlush,
     /// Flushes succeed and do nothing.

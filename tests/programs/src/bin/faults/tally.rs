@@ -14,7 +14,7 @@ const LABELS: usize = 4;
 
 /// Counts that add up.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Tally {
+pub(crate) struct Tally {
     /// Faults under load.
     pub cycles: usize,
     /// Records that were acknowledged.
@@ -36,7 +36,7 @@ pub struct Tally {
 
 impl Tally {
     /// The count of batches with this harm.
-    pub fn harmed(&mut self, harm: Harm) -> &mut usize {
+    pub(crate) fn harmed(&mut self, harm: Harm) -> &mut usize {
         match harm {
             Harm::Lost => &mut self.lost,
             Harm::Doubled => &mut self.doubled,
@@ -65,7 +65,7 @@ impl Tally {
     }
 
     /// Adds this run to the file, and returns all of the suite together.
-    pub fn record(self, suite: Suite, seed: u64) -> Outcome<Self> {
+    pub(crate) fn record(self, suite: Suite, seed: u64) -> Outcome<Self> {
         let host = Manifest::new(broker::fresh_folder("manifest").path(), broker::binary());
         let line = self.line([suite.name(), &host.date, &host.host_kind, &seed.to_string()]);
         fs::File::options().append(true).open(FILE)?.write_all(line.as_bytes())?;

@@ -27,14 +27,14 @@ fn sources() -> PathBuf {
 }
 
 /// The compiled Java clients, and a Python with librdkafka.
-pub struct Installation {
+pub(crate) struct Installation {
     class_path: String,
     python: PathBuf,
 }
 
 impl Installation {
     /// Installs and compiles what the cache lacks.
-    pub fn prepare() -> Outcome<Self> {
+    pub(crate) fn prepare() -> Outcome<Self> {
         let cache = install::cache("full_size")?;
         let versions = millrace_tests::folder().join("clients/python/requirements.txt");
         install::once(&cache.join("python"), &fs::read_to_string(&versions)?, |home| {
@@ -56,7 +56,12 @@ impl Installation {
     }
 
     /// Starts the clients of `run`.
-    pub fn start(&self, run: Run, arguments: &Arguments, bootstrap: &str) -> Outcome<Clients> {
+    pub(crate) fn start(
+        &self,
+        run: Run,
+        arguments: &Arguments,
+        bootstrap: &str,
+    ) -> Outcome<Clients> {
         let mut java = Command::new("java");
         java.args(if run.is_backlog() { ["-Xms1g", "-Xmx1g"] } else { ["-Xms3g", "-Xmx3g"] });
         java.args(["-XX:+UseParallelGC", "-XX:+ExitOnOutOfMemoryError"]);
@@ -84,7 +89,7 @@ impl Installation {
 }
 
 /// The running clients, which are killed on drop.
-pub struct Clients {
+pub(crate) struct Clients {
     process: Child,
     /// What they print.
     pub lines: Receiver<String>,
@@ -93,12 +98,12 @@ pub struct Clients {
 
 impl Clients {
     /// Tells them that the killed node is ready again.
-    pub fn confirm_restart(&mut self) -> Outcome<()> {
+    pub(crate) fn confirm_restart(&mut self) -> Outcome<()> {
         Ok(self.process.stdin.as_mut().ok_or("no pipe")?.write_all(b"\n")?)
     }
 
     /// Waits for their exit, and fails unless they have run all their checks.
-    pub fn wait(&mut self) -> Outcome<()> {
+    pub(crate) fn wait(&mut self) -> Outcome<()> {
         let status = self.process.wait()?;
         if status.success() {
             Ok(())

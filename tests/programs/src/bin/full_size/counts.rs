@@ -29,7 +29,7 @@ const ADMINS: usize = 10;
 /// The time in which logs finish their checkpoints, and the time for which idle nodes are measured.
 const IDLE_TIME: Duration = Duration::from_secs(30);
 
-pub fn check(nodes: &mut Nodes, percent: usize, say: &dyn Fn(&str)) -> Outcome<()> {
+pub(crate) fn check(nodes: &mut Nodes, percent: usize, say: &dyn Fn(&str)) -> Outcome<()> {
     let (broker, topics, groups) =
         (nodes.address(1), TOPICS * percent / 100, DEAD_GROUPS * percent / 100);
     in_parallel(broker, topics, &create_topic);

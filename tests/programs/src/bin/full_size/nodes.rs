@@ -90,7 +90,7 @@ impl Usage {
 }
 
 /// The running brokers. Field order matters: they end before their cgroups and volumes do.
-pub struct Nodes {
+pub(crate) struct Nodes {
     cluster: Cluster,
     usages: Vec<Usage>,
     volumes: Vec<Volume>,
@@ -100,7 +100,7 @@ pub struct Nodes {
 
 impl Nodes {
     /// Starts the brokers of `run`, and waits until they are ready.
-    pub fn start(run: Run, percent: u64) -> Outcome<Self> {
+    pub(crate) fn start(run: Run, percent: u64) -> Outcome<Self> {
         let (count, limit_bytes, timers) = match run {
             Run::Single => (1, 2 << 30, &TIMERS[..]),
             Run::Cluster | Run::Backlog | Run::BacklogBasic => (3, 2 << 30, &TIMERS[..]),
@@ -129,26 +129,26 @@ impl Nodes {
         Ok(nodes)
     }
 
-    pub fn bootstrap(&self) -> String {
+    pub(crate) fn bootstrap(&self) -> String {
         self.cluster.bootstrap()
     }
 
-    pub fn address(&mut self, id: i32) -> SocketAddr {
+    pub(crate) fn address(&mut self, id: i32) -> SocketAddr {
         self.cluster.node(id).address()
     }
 
     /// The CPU time of each node's current process.
-    pub fn cpu_us(&mut self) -> io::Result<Vec<u64>> {
+    pub(crate) fn cpu_us(&mut self) -> io::Result<Vec<u64>> {
         self.cluster.nodes().iter().map(|node| kernel::cpu_us(node.pid())).collect()
     }
 
     /// The long turns of all shards up to the last sample.
-    pub fn long_turns(&self) -> f64 {
+    pub(crate) fn long_turns(&self) -> f64 {
         self.usages.iter().map(|it| it.sum("millrace_shard_long_turn_seconds_count")).sum()
     }
 
     /// Measures all nodes. Fails if one has ended.
-    pub fn sample(&mut self) -> Outcome<()> {
+    pub(crate) fn sample(&mut self) -> Outcome<()> {
         self.check_alive()?;
         let mut disk_bytes =
             self.volumes.iter().map(Volume::backing_bytes).sum::<io::Result<u64>>()?;
@@ -184,7 +184,7 @@ impl Nodes {
     }
 
     /// Returns how long the node took to become ready again.
-    pub fn kill_and_restart(&mut self, id: i32) -> Outcome<Duration> {
+    pub(crate) fn kill_and_restart(&mut self, id: i32) -> Outcome<Duration> {
         self.cluster.node(id).kill();
         self.usages[usize::try_from(id - 1)?].pages.push(String::new());
         thread::sleep(DOWNTIME);
@@ -201,7 +201,7 @@ impl Nodes {
     }
 
     /// The measurements so far, with a line for each node.
-    pub fn summary(&self) -> String {
+    pub(crate) fn summary(&self) -> String {
         let nodes = (1..).zip(&self.usages).map(|(id, it)| format!("node {id}: {}", it.describe()));
         format!(
             "{}\npeak {:.1} GB on disk, {} connections",
@@ -212,7 +212,7 @@ impl Nodes {
     }
 
     /// Checks what the clients cannot see, or hide with retries.
-    pub fn check_metrics(&mut self, run: Run) -> Outcome<()> {
+    pub(crate) fn check_metrics(&mut self, run: Run) -> Outcome<()> {
         for (node, usage) in self.cluster.nodes().iter().zip(&mut self.usages) {
             usage.pages.pop();
             usage.pages.push(scrape(node)?);
@@ -238,7 +238,7 @@ impl Nodes {
     }
 
     /// Copies the logs and the last metrics to a folder that stays.
-    pub fn keep_logs(&mut self) -> Outcome<PathBuf> {
+    pub(crate) fn keep_logs(&mut self) -> Outcome<PathBuf> {
         let folder = fresh_folder("full-size-logs").keep();
         for (id, usage) in (1..).zip(&self.usages) {
             fs::write(folder.join(format!("node-{id}.log")), self.cluster.node(id).log())?;

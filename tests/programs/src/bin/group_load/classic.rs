@@ -25,7 +25,7 @@ use millrace_net::{
 use crate::member::{Asked, Question, Speaker, Standing, Topic, check};
 
 /// See the module.
-pub struct Classic {
+pub(crate) struct Classic {
     group: String,
     topic: Topic,
     /// `heartbeat.interval.ms`.
@@ -37,7 +37,7 @@ pub struct Classic {
 
 impl Classic {
     /// One who will join `group`.
-    pub fn new(group: &str, topic: Topic, interval: Duration) -> Self {
+    pub(crate) fn new(group: &str, topic: Topic, interval: Duration) -> Self {
         let mut config = GroupConfig::default();
         config.assignors = vec![Assignor::Range];
         let member = Member::new(group, config, BTreeSet::from([Arc::from(topic.name)]));

@@ -33,7 +33,7 @@ const WARM_UP: Duration = Duration::from_secs(3);
 const WARM_UPS: usize = 4;
 
 /// See the module.
-pub fn measure() -> io::Result<Vec<Line>> {
+pub(crate) fn measure() -> io::Result<Vec<Line>> {
     let pair = Pair::start(&SETTINGS, &[], TOPIC)?;
     let runs = pair.alternate(WARM_UPS, run)?;
     let [ours, theirs] = runs.figures(|p99| p99.as_secs_f64() * 1e3);

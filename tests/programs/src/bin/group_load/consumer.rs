@@ -25,7 +25,7 @@ const LEAVES: i32 = -1;
 const REBALANCE_TIMEOUT_MS: i32 = 300_000;
 
 /// See the module.
-pub struct Consumer {
+pub(crate) struct Consumer {
     group: String,
     topic: Topic,
     member_id: String,
@@ -39,7 +39,7 @@ pub struct Consumer {
 
 impl Consumer {
     /// One who will join `group`.
-    pub fn new(group: &str, topic: Topic) -> Self {
+    pub(crate) fn new(group: &str, topic: Topic) -> Self {
         static BORN: AtomicU64 = AtomicU64::new(0);
         let number = BORN.fetch_add(1, Ordering::Relaxed);
         Self {

@@ -25,7 +25,7 @@ const COMMITTED_WITHIN: Duration = Duration::from_secs(30);
 const LATE_AFTER: Duration = Duration::from_millis(10);
 
 /// See the module.
-pub struct Crowd {
+pub(crate) struct Crowd {
     address: SocketAddr,
     protocol: Protocol,
     topic: Topic,
@@ -43,7 +43,7 @@ pub struct Crowd {
 impl Crowd {
     /// Nobody yet. Members report every `interval`, which the broker is to tell those of the
     /// consumer protocol.
-    pub fn new(
+    pub(crate) fn new(
         address: SocketAddr,
         protocol: Protocol,
         topic: Topic,
@@ -55,12 +55,12 @@ impl Crowd {
     }
 
     /// Connects one who has yet to join.
-    pub fn connect(&self, group: &str) -> io::Result<Member> {
+    pub(crate) fn connect(&self, group: &str) -> io::Result<Member> {
         Member::open(self.address, self.protocol, group, self.topic, self.interval)
     }
 
     /// Has a member join.
-    pub fn add(&mut self, member: Member) -> io::Result<()> {
+    pub(crate) fn add(&mut self, member: Member) -> io::Result<()> {
         self.ready.add(member.as_fd(), self.born)?;
         self.members.insert(self.born, member);
         self.due.insert((Instant::now(), self.born));
@@ -69,18 +69,18 @@ impl Crowd {
     }
 
     /// Has `members` members of `group` join.
-    pub fn add_group(&mut self, group: &str, members: usize) -> io::Result<()> {
+    pub(crate) fn add_group(&mut self, group: &str, members: usize) -> io::Result<()> {
         (0..members).try_for_each(|_| self.add(self.connect(group)?))
     }
 
     /// Has the member leave that came last.
-    pub fn leave_one(&mut self) -> io::Result<()> {
+    pub(crate) fn leave_one(&mut self) -> io::Result<()> {
         let staying = self.members.values_mut().rev().find(|member| !member.is_leaving());
         staying.map_or(Ok(()), Member::leave)
     }
 
     /// Has all leave, and waits until they have.
-    pub fn leave(mut self) -> io::Result<()> {
+    pub(crate) fn leave(mut self) -> io::Result<()> {
         for member in self.members.values_mut().filter(|member| !member.is_leaving()) {
             member.leave()?;
         }
@@ -88,7 +88,7 @@ impl Crowd {
     }
 
     /// Serves all for so long.
-    pub fn run_for(&mut self, time: Duration) -> io::Result<()> {
+    pub(crate) fn run_for(&mut self, time: Duration) -> io::Result<()> {
         let end = Instant::now() + time;
         while Instant::now() < end {
             self.serve(end)?;
@@ -97,7 +97,7 @@ impl Crowd {
     }
 
     /// Serves all until their groups are settled. Returns how long that took.
-    pub fn settle(&mut self) -> io::Result<Duration> {
+    pub(crate) fn settle(&mut self) -> io::Result<Duration> {
         let started = Instant::now();
         self.run_until(SETTLED_WITHIN, Self::is_settled)?;
         Ok(started.elapsed())
@@ -106,7 +106,7 @@ impl Crowd {
     /// Has members report at even distances from now on. A rebalance leaves them in step, so that
     /// how long the next one takes would be chance, and heartbeats would cost less than those of
     /// clients that were started at any time.
-    pub fn spread(&mut self) {
+    pub(crate) fn spread(&mut self) {
         let waiting = std::mem::take(&mut self.due);
         let (now, count) = (Instant::now(), u32::try_from(waiting.len()).unwrap_or(u32::MAX));
         let due = (0..count).zip(waiting);
@@ -132,7 +132,7 @@ impl Crowd {
     }
 
     /// Whether in each group all members have the same epoch and read all partitions together.
-    pub fn is_settled(&self) -> bool {
+    pub(crate) fn is_settled(&self) -> bool {
         let mut groups = BTreeMap::<&str, Standing>::new();
         for member in self.members.values().filter(|member| !member.is_leaving()) {
             let Some(standing) = member.standing() else { return false };
@@ -149,7 +149,7 @@ impl Crowd {
 
     /// Has members commit an offset each in turn, so many in a second for so long, at times
     /// fixed beforehand. Returns how long each took from then, and how many were sent late.
-    pub fn commit(
+    pub(crate) fn commit(
         &mut self,
         per_second: u32,
         time: Duration,

@@ -58,7 +58,7 @@ impl Steps {
 }
 
 /// Opens `count` connections, sends requests on each, and leaves them idle.
-pub fn connections(count: u32) -> io::Result<()> {
+pub(crate) fn connections(count: u32) -> io::Result<()> {
     let steps = Steps::new(Server::start_with(&[]), "connections", count)?;
     let connect = |_| {
         let mut link = Connection::open(steps.broker.address())?;
@@ -74,7 +74,7 @@ pub fn connections(count: u32) -> io::Result<()> {
 }
 
 /// Has the members of `count` groups join, send heartbeats, commit and leave.
-pub fn groups(count: u32) -> io::Result<()> {
+pub(crate) fn groups(count: u32) -> io::Result<()> {
     let broker = Server::start_with(&SETTINGS);
     Connection::open(broker.address())?.create_topic(TOPIC.name, TOPIC.partitions)?;
     crate::await_coordinator(broker.address())?;

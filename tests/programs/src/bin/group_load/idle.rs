@@ -27,7 +27,7 @@ const TURNS: Wanted = Wanted::at_most("turns_on_a_cpu_per_s", 1.2);
 const CPU: Wanted = Wanted::at_most("cpu_us_per_s", 1.2);
 
 /// See the module.
-pub fn measure() -> io::Result<Vec<Line>> {
+pub(crate) fn measure() -> io::Result<Vec<Line>> {
     let (with, without) = (Server::start_with(&[]), Server::start_with(&[]));
     for broker in [&with, &without] {
         Connection::open(broker.address())?.create_topic(TOPIC.name, TOPIC.partitions)?;

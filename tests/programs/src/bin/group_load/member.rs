@@ -38,7 +38,7 @@ const COMMIT_BY_NAME: i16 = 9;
 
 /// By which protocol members join.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Protocol {
+pub(crate) enum Protocol {
     /// JoinGroup and SyncGroup: a member assigns.
     Classic,
     /// ConsumerGroupHeartbeat (KIP-848): the broker assigns.
@@ -47,10 +47,10 @@ pub enum Protocol {
 
 impl Protocol {
     /// Both of them.
-    pub const BOTH: [Self; 2] = [Self::Classic, Self::Consumer];
+    pub(crate) const BOTH: [Self; 2] = [Self::Classic, Self::Consumer];
 
     /// Kafka's `group.protocol`.
-    pub fn name(self) -> &'static str {
+    pub(crate) fn name(self) -> &'static str {
         match self {
             Self::Classic => "classic",
             Self::Consumer => "consumer",
@@ -60,7 +60,7 @@ impl Protocol {
 
 /// The topic that members read.
 #[derive(Clone, Copy, Debug)]
-pub struct Topic {
+pub(crate) struct Topic {
     /// Its name.
     pub name: &'static str,
     /// How many it has.
@@ -69,7 +69,7 @@ pub struct Topic {
 
 /// What a member has asked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Question {
+pub(crate) enum Question {
     /// To be in the next generation.
     Join,
     /// What it reads there.
@@ -84,7 +84,7 @@ pub enum Question {
 
 /// A question without an answer yet.
 #[derive(Clone, Copy, Debug)]
-pub struct Asked {
+pub(crate) struct Asked {
     id: i32,
     /// In which it was asked.
     pub version: i16,
@@ -94,7 +94,7 @@ pub struct Asked {
 
 impl Asked {
     /// Sends `request` in the highest common version that is at most `cap`.
-    pub fn send<R: Request>(
+    pub(crate) fn send<R: Request>(
         link: &mut Link,
         request: &R,
         cap: i16,
@@ -107,7 +107,7 @@ impl Asked {
 
 /// Where a member is that waits for nothing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Standing {
+pub(crate) struct Standing {
     /// Its generation, or its epoch.
     pub epoch: i32,
     /// How many partitions it reads.
@@ -115,7 +115,7 @@ pub struct Standing {
 }
 
 /// What a member says, by one of the protocols.
-pub trait Speaker {
+pub(crate) trait Speaker {
     /// Says what comes next.
     fn speak(&mut self, link: &mut Link) -> Result<Asked>;
     /// Takes the answer to what it has said. Returns how long it is silent now.
@@ -130,7 +130,7 @@ pub trait Speaker {
 
 /// What came of an answer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Heard {
+pub(crate) enum Heard {
     /// It speaks again at this time.
     SpeaksAt(Instant),
     /// A commit was acknowledged so long after it was due.
@@ -142,7 +142,7 @@ pub enum Heard {
 }
 
 /// See the module.
-pub struct Member {
+pub(crate) struct Member {
     group: String,
     topic: Topic,
     link: Link,
@@ -154,7 +154,7 @@ pub struct Member {
 impl Member {
     /// Connects one who will join `group`, and reports every `interval` where the broker does not
     /// say how often.
-    pub fn open(
+    pub(crate) fn open(
         address: SocketAddr,
         protocol: Protocol,
         group: &str,
@@ -172,29 +172,29 @@ impl Member {
     }
 
     /// Its group.
-    pub fn group(&self) -> &str {
+    pub(crate) fn group(&self) -> &str {
         &self.group
     }
 
     /// Whether it has said that it leaves.
-    pub fn is_leaving(&self) -> bool {
+    pub(crate) fn is_leaving(&self) -> bool {
         self.is_leaving
     }
 
     /// `None` while it joins or changes partitions.
-    pub fn standing(&self) -> Option<Standing> {
+    pub(crate) fn standing(&self) -> Option<Standing> {
         self.speaker.standing()
     }
 
     /// Joins, reports or does whatever else comes next.
-    pub fn speak(&mut self) -> io::Result<()> {
+    pub(crate) fn speak(&mut self) -> io::Result<()> {
         let asked = self.speaker.speak(&mut self.link).map_err(io::Error::other)?;
         self.asked.push_back(asked);
         Ok(())
     }
 
     /// Leaves the group.
-    pub fn leave(&mut self) -> io::Result<()> {
+    pub(crate) fn leave(&mut self) -> io::Result<()> {
         let asked = self.speaker.leave(&mut self.link).map_err(io::Error::other)?;
         self.asked.push_back(asked);
         self.is_leaving = true;
@@ -202,7 +202,7 @@ impl Member {
     }
 
     /// Commits the offset that was due at `due` for the partition `partition`.
-    pub fn commit(&mut self, partition: i32, offset: i64, due: Instant) -> io::Result<()> {
+    pub(crate) fn commit(&mut self, partition: i32, offset: i64, due: Instant) -> io::Result<()> {
         let epoch = self.standing().map_or(-1, |standing| standing.epoch);
         let (member_id, topic) = (self.speaker.member_id(), self.topic.name);
         let request = commit_request(&self.group, &member_id, epoch, topic, partition, offset);
@@ -213,7 +213,7 @@ impl Member {
     }
 
     /// Takes an answer that has begun to come.
-    pub fn hear(&mut self) -> io::Result<Heard> {
+    pub(crate) fn hear(&mut self) -> io::Result<Heard> {
         let closed = || io::Error::other("a broker closed a connection that asked nothing");
         let asked = self.asked.pop_front().ok_or_else(closed)?;
         let until = Instant::now() + ANSWER_TIMEOUT;
@@ -275,7 +275,7 @@ fn committed(link: &Link, version: i16, frame: &Chain) -> Result<()> {
 }
 
 /// Commits an offset for a group that has no members.
-pub fn commit_alone(link: &mut Link, group: &str, topic: Topic) -> Result<()> {
+pub(crate) fn commit_alone(link: &mut Link, group: &str, topic: Topic) -> Result<()> {
     let request = commit_request(group, "", -1, topic.name, 0, 1);
     let until = Instant::now() + ANSWER_TIMEOUT;
     let (frame, version) = link.exchange(&request, COMMIT_BY_NAME, until)?;
@@ -283,7 +283,7 @@ pub fn commit_alone(link: &mut Link, group: &str, topic: Topic) -> Result<()> {
 }
 
 /// What an error code in an answer means.
-pub fn check(code: i16) -> Result<()> {
+pub(crate) fn check(code: i16) -> Result<()> {
     let code = ErrorCode::from_i16(code);
     if code.is_none() { Ok(()) } else { Err(ClientError::refused(code, None)) }
 }

@@ -17,14 +17,14 @@ const AWAKE_AFTER: Duration = Duration::from_secs(4);
 const RUNS: usize = 5;
 
 /// Both brokers. Kafka has a few settings more than ours.
-pub struct Pair {
+pub(crate) struct Pair {
     ours: Server,
     theirs: Server,
 }
 
 /// What a figure was in each run of either side.
 #[derive(Debug)]
-pub struct Runs<T> {
+pub(crate) struct Runs<T> {
     /// Of the broker under test.
     pub ours: Vec<T>,
     /// Of Apache Kafka.
@@ -34,7 +34,7 @@ pub struct Runs<T> {
 impl Pair {
     /// Starts both with these settings and a topic. Where `MILLRACE_TEST_AGAINST` says so, both are
     /// Apache Kafka: what they differ by then is the noise of the host.
-    pub fn start(
+    pub(crate) fn start(
         settings: &[(&str, &str)],
         only_kafka: &[(&str, &str)],
         topic: Topic,
@@ -53,7 +53,7 @@ impl Pair {
 
     /// Has `run` measure either side in turn, after as many `warm_ups` of both that do not count: a
     /// JVM needs them. It is given the number of the run.
-    pub fn alternate<T>(
+    pub(crate) fn alternate<T>(
         &self,
         warm_ups: usize,
         mut run: impl FnMut(SocketAddr, usize) -> io::Result<T>,
@@ -78,7 +78,7 @@ impl Pair {
 
 impl<T> Runs<T> {
     /// One figure of each run.
-    pub fn figures(&self, figure: impl Fn(&T) -> f64) -> [Vec<f64>; 2] {
+    pub(crate) fn figures(&self, figure: impl Fn(&T) -> f64) -> [Vec<f64>; 2] {
         [&self.ours, &self.theirs].map(|runs| runs.iter().map(&figure).collect())
     }
 }

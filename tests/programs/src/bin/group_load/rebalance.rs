@@ -47,7 +47,7 @@ struct Times {
 type Time = fn(&Times) -> Duration;
 
 /// Both protocols, each with a member that leaves and one that joins.
-pub fn measure() -> io::Result<Vec<Line>> {
+pub(crate) fn measure() -> io::Result<Vec<Line>> {
     let pair = Pair::start(&SETTINGS, &ONLY_KAFKA, TOPIC)?;
     let mut lines = Vec::new();
     for protocol in Protocol::BOTH {

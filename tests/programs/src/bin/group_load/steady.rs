@@ -33,7 +33,7 @@ const REST: Duration = Duration::from_secs(7);
 const RUNS: usize = 3;
 
 /// Both protocols in both shapes, each on a fresh broker.
-pub fn measure() -> io::Result<Vec<Line>> {
+pub(crate) fn measure() -> io::Result<Vec<Line>> {
     let cases = Protocol::BOTH.into_iter().flat_map(|protocol| {
         SHAPES.into_iter().map(move |(groups, members)| (protocol, groups, members))
     });

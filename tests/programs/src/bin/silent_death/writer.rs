@@ -24,7 +24,7 @@ const PACE: Duration = Duration::from_millis(10);
 
 /// What has become of the writes.
 #[derive(Debug, Default)]
-pub struct Results {
+pub(crate) struct Results {
     /// Writes that were acknowledged.
     pub acknowledged: usize,
     /// Writes that failed.
@@ -72,14 +72,14 @@ impl ProducerContext for Reports {
 }
 
 /// The producer, with a steady load that runs until it is dropped.
-pub struct Writer {
+pub(crate) struct Writer {
     producer: Arc<ThreadedProducer<Reports>>,
     stop: Arc<AtomicBool>,
 }
 
 impl Writer {
     /// Starts it, with `more` settings of the form `NAME=VALUE`.
-    pub fn start(bootstrap: &str, partitions: i32, more: &[String]) -> Outcome<Self> {
+    pub(crate) fn start(bootstrap: &str, partitions: i32, more: &[String]) -> Outcome<Self> {
         let mut settings = ClientConfig::new();
         settings.set("bootstrap.servers", bootstrap).set("enable.idempotence", "true");
         // Java's default. With librdkafka's 10 s, a round would inherit the back-off of the last.
@@ -102,7 +102,7 @@ impl Writer {
     }
 
     /// Writes to each of `partitions` now; returns the first and the last acknowledgement's time.
-    pub fn probe(&self, partitions: &[i32]) -> Outcome<(Instant, Instant)> {
+    pub(crate) fn probe(&self, partitions: &[i32]) -> Outcome<(Instant, Instant)> {
         let reports = self.producer.context();
         reports.lock().probes.clear();
         partitions.iter().for_each(|partition| send(&self.producer, *partition, true));
@@ -112,7 +112,7 @@ impl Writer {
     }
 
     /// The results since the last call.
-    pub fn take_results(&self) -> Results {
+    pub(crate) fn take_results(&self) -> Results {
         std::mem::take(&mut self.producer.context().lock())
     }
 }

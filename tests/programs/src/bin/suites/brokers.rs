@@ -51,7 +51,7 @@ const CLUSTER_SETTINGS: [(&str, &str); 9] = [
 
 /// How many nodes a suite runs against.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub enum Nodes {
+pub(crate) enum Nodes {
     /// A single node.
     #[value(name = "1")]
     One,
@@ -62,8 +62,7 @@ pub enum Nodes {
 
 impl Nodes {
     /// The number as text, which is also the replication factor.
-    #[must_use]
-    pub fn count(self) -> &'static str {
+    pub(crate) fn count(self) -> &'static str {
         match self {
             Self::One => "1",
             Self::Three => "3",
@@ -72,7 +71,7 @@ impl Nodes {
 }
 
 /// Running brokers of either make.
-pub enum Brokers {
+pub(crate) enum Brokers {
     /// A single node.
     One(Box<Server>),
     /// A cluster.
@@ -84,7 +83,12 @@ impl Brokers {
     ///
     /// # Errors
     /// They do not start, or a topic or user cannot be created.
-    pub fn start(terms: &Terms, make: Make, nodes: Nodes, authority: &Authority) -> Outcome<Self> {
+    pub(crate) fn start(
+        terms: &Terms,
+        make: Make,
+        nodes: Nodes,
+        authority: &Authority,
+    ) -> Outcome<Self> {
         let security: Vec<_> =
             terms.user.iter().flat_map(|it| it.broker_settings(authority)).collect();
         let security: Vec<_> =
@@ -104,8 +108,7 @@ impl Brokers {
     }
 
     /// The client address of each node.
-    #[must_use]
-    pub fn addresses(&self) -> Vec<String> {
+    pub(crate) fn addresses(&self) -> Vec<String> {
         match self {
             Self::One(server) => vec![server.bootstrap()],
             Self::Three(members) => members.iter().map(Member::address).collect(),
@@ -113,8 +116,7 @@ impl Brokers {
     }
 
     /// The address of the first node. Some suites accept only one address.
-    #[must_use]
-    pub fn bootstrap(&self) -> String {
+    pub(crate) fn bootstrap(&self) -> String {
         self.addresses().swap_remove(0)
     }
 
@@ -122,7 +124,7 @@ impl Brokers {
     ///
     /// # Errors
     /// A node does not start.
-    pub fn restart_exited(&mut self) -> Outcome<Vec<String>> {
+    pub(crate) fn restart_exited(&mut self) -> Outcome<Vec<String>> {
         let mut logs = Vec::new();
         match self {
             Self::One(server) => {
@@ -148,7 +150,7 @@ impl Brokers {
 }
 
 /// One node of a cluster.
-pub struct Member {
+pub(crate) struct Member {
     make: Make,
     port: u16,
     folder: TempDir,

@@ -11,7 +11,7 @@ use millrace_tests::{kernel, transcript::Transcript};
 
 /// How a test ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Verdict {
+pub(crate) enum Verdict {
     /// As its authors want it to.
     Passed,
     /// Otherwise, or not at all.
@@ -25,8 +25,7 @@ impl Verdict {
     const ALL: [Self; 3] = [Self::Passed, Self::Failed, Self::Skipped];
 
     /// The word in files of results.
-    #[must_use]
-    pub fn word(self) -> &'static str {
+    pub(crate) fn word(self) -> &'static str {
         match self {
             Self::Passed => "passed",
             Self::Failed => "failed",
@@ -35,8 +34,7 @@ impl Verdict {
     }
 
     /// The verdict that `word` stands for.
-    #[must_use]
-    pub fn from_word(word: &str) -> Option<Self> {
+    pub(crate) fn from_word(word: &str) -> Option<Self> {
         Self::ALL.into_iter().find(|verdict| verdict.word() == word)
     }
 }
@@ -48,7 +46,7 @@ impl fmt::Display for Verdict {
 }
 
 /// One test, ready to run.
-pub struct Case {
+pub(crate) struct Case {
     /// Its name in its suite.
     pub name: String,
     /// What runs it and nothing else; any exit code but 0 is a failure.
@@ -66,7 +64,7 @@ impl Case {
     ///
     /// # Errors
     /// The transcript cannot be written.
-    pub fn judge(
+    pub(crate) fn judge(
         &mut self,
         tries: usize,
         transcript: &Mutex<Transcript>,

@@ -17,7 +17,7 @@ const SOURCE: &str = "package";
 const PROGRAMS: &str = "programs";
 
 /// A crate of crates.io that comes with its tests.
-pub struct Package {
+pub(crate) struct Package {
     /// Its name there, which is also that of its folder in the cache.
     pub name: &'static str,
     /// Its version.
@@ -32,7 +32,7 @@ impl Package {
     ///
     /// # Errors
     /// Cargo's.
-    pub fn install(&self) -> Outcome<PathBuf> {
+    pub(crate) fn install(&self) -> Outcome<PathBuf> {
         let home = install::cache("suites")?.join(self.name);
         install::once(&home, self.version, |home| {
             let source = home.join(SOURCE);
@@ -76,7 +76,7 @@ impl Package {
     ///
     /// # Errors
     /// A program does not run.
-    pub fn cases(
+    pub(crate) fn cases(
         &self,
         home: &Path,
         limit: Duration,
@@ -104,7 +104,7 @@ impl Package {
 ///
 /// # Errors
 /// It names none.
-pub fn unpacked(metadata: &str, package: &str) -> Outcome<PathBuf> {
+pub(crate) fn unpacked(metadata: &str, package: &str) -> Outcome<PathBuf> {
     let paths = metadata.split("\"manifest_path\":\"").skip(1);
     let mut folders = paths.filter_map(|rest| rest.split("/Cargo.toml\"").next());
     let is_it = |folder: &&str| folder.rsplit('/').next().is_some_and(|it| it.starts_with(package));

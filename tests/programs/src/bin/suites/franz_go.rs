@@ -10,7 +10,7 @@ use millrace_tests::install::Outcome;
 use crate::{brokers::Nodes, case::Case, go_module::Module, terms::Terms};
 
 /// What its own continuous integration gives a broker.
-pub const TERMS: Terms = Terms {
+pub(crate) const TERMS: Terms = Terms {
     settings: &[
         ("group.initial.rebalance.delay.ms", "0"),
         ("share.coordinator.state.topic.replication.factor", "1"),
@@ -35,7 +35,7 @@ const RECORDS: &str = "50000";
 ///
 /// # Errors
 /// The package managers' and the compiler's.
-pub fn install() -> Outcome<PathBuf> {
+pub(crate) fn install() -> Outcome<PathBuf> {
     MODULE.install(|_| Ok(()))
 }
 
@@ -43,7 +43,7 @@ pub fn install() -> Outcome<PathBuf> {
 ///
 /// # Errors
 /// They cannot be listed.
-pub fn cases(home: &Path, bootstrap: &str, nodes: Nodes) -> Outcome<Vec<Case>> {
+pub(crate) fn cases(home: &Path, bootstrap: &str, nodes: Nodes) -> Outcome<Vec<Case>> {
     let environment =
         [("KGO_SEEDS", bootstrap), ("KGO_TEST_RF", nodes.count()), ("KGO_TEST_RECORDS", RECORDS)];
     MODULE.cases(home, Duration::from_secs(240), &environment)

@@ -16,7 +16,7 @@ const PROGRAM: &str = "suite.test";
 const SOURCE: &str = "module";
 
 /// A module of the Go proxy and the package in it whose tests are run.
-pub struct Module {
+pub(crate) struct Module {
     /// Name of its folder in the cache.
     pub name: &'static str,
     /// Its path and version.
@@ -32,7 +32,7 @@ impl Module {
     ///
     /// # Errors
     /// The package managers', the compiler's and those of `adapt`.
-    pub fn install(&self, adapt: impl FnOnce(&Path) -> Outcome<()>) -> Outcome<PathBuf> {
+    pub(crate) fn install(&self, adapt: impl FnOnce(&Path) -> Outcome<()>) -> Outcome<PathBuf> {
         let home = install::cache("suites")?.join(self.name);
         let go = install::go()?;
         install::once(&home, &format!("{} {}", self.module, self.package), |home| {
@@ -49,7 +49,7 @@ impl Module {
     ///
     /// # Errors
     /// The program does not run.
-    pub fn cases(
+    pub(crate) fn cases(
         &self,
         home: &Path,
         limit: Duration,
@@ -63,8 +63,7 @@ impl Module {
     }
 
     /// One of its tests, or a part of one, as `test/part`.
-    #[must_use]
-    pub fn case(
+    pub(crate) fn case(
         &self,
         home: &Path,
         name: &str,
@@ -79,8 +78,7 @@ impl Module {
     }
 
     /// Where its tests are written and expect to run.
-    #[must_use]
-    pub fn folder(&self, home: &Path) -> PathBuf {
+    pub(crate) fn folder(&self, home: &Path) -> PathBuf {
         home.join(SOURCE).join(self.package)
     }
 }
@@ -89,7 +87,7 @@ impl Module {
 ///
 /// # Errors
 /// Go's.
-pub fn fetch(go: &Path, module: &str, home: &Path) -> Outcome<PathBuf> {
+pub(crate) fn fetch(go: &Path, module: &str, home: &Path) -> Outcome<PathBuf> {
     let mut download = Command::new(go);
     download.args(["mod", "download", "-json", module]);
     let answer = install::output(download.current_dir(home))?;

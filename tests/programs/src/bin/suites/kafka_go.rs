@@ -17,7 +17,7 @@ use crate::{
 };
 
 /// What its own compose file gives a broker.
-pub const TERMS: Terms = Terms {
+pub(crate) const TERMS: Terms = Terms {
     port: Some(9092),
     settings: &[
         ("advertised.listeners", "PLAINTEXT://localhost:9092"),
@@ -52,7 +52,7 @@ const LIMIT: Duration = Duration::from_secs(120);
 ///
 /// # Errors
 /// The package managers' and the compiler's.
-pub fn install() -> Outcome<PathBuf> {
+pub(crate) fn install() -> Outcome<PathBuf> {
     MODULE.install(|_| Ok(()))
 }
 
@@ -60,7 +60,7 @@ pub fn install() -> Outcome<PathBuf> {
 ///
 /// # Errors
 /// They cannot be listed.
-pub fn cases(home: &Path) -> Outcome<Vec<Case>> {
+pub(crate) fn cases(home: &Path) -> Outcome<Vec<Case>> {
     let environment = [("KAFKA_VERSION", "4.2.0"), ("KAFKA_SKIP_NETTEST", "1")];
     let mut cases = MODULE.cases(home, LIMIT, &environment)?;
     for (test, file) in IN_SCENARIOS {

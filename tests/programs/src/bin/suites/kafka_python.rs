@@ -20,7 +20,7 @@ use crate::{
 };
 
 /// What the authors' own fixture gives a broker.
-pub const TERMS: Terms = Terms {
+pub(crate) const TERMS: Terms = Terms {
     settings: &[
         ("node.id", "0"),
         ("num.partitions", "4"),
@@ -54,7 +54,7 @@ const SECURED: [&str; 2] = ["test_sasl_integration.py", "test_ssl_integration.py
 ///
 /// # Errors
 /// The package managers'.
-pub fn install() -> Outcome<PathBuf> {
+pub(crate) fn install() -> Outcome<PathBuf> {
     let home = install::cache("suites/kafka-python")?;
     install::once(&home, &format!("{VERSION} {}", PACKAGES.join(" ")), |home| {
         let environment = home.join("venv");
@@ -87,7 +87,7 @@ fn complete(source: &Path) -> Outcome<()> {
 ///
 /// # Errors
 /// They cannot be listed.
-pub fn cases(
+pub(crate) fn cases(
     home: &Path,
     bootstrap: &str,
     kafka_version: &str,

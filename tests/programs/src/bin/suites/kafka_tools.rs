@@ -17,7 +17,7 @@ use crate::{
 };
 
 /// What the checks assume.
-pub const TERMS: Terms = Terms {
+pub(crate) const TERMS: Terms = Terms {
     settings: &[("num.partitions", "1"), ("group.initial.rebalance.delay.ms", "0")],
     ..Terms::PLAIN
 };
@@ -29,7 +29,7 @@ const LIMIT: Duration = Duration::from_secs(180);
 ///
 /// # Errors
 /// Maven's.
-pub fn install() -> Outcome<PathBuf> {
+pub(crate) fn install() -> Outcome<PathBuf> {
     Ok(Installation::fetch()?.lib().to_owned())
 }
 
@@ -37,7 +37,7 @@ pub fn install() -> Outcome<PathBuf> {
 ///
 /// # Errors
 /// The checks cannot be read.
-pub fn cases(lib: &Path, bootstrap: &str, nodes: Nodes) -> Outcome<Vec<Case>> {
+pub(crate) fn cases(lib: &Path, bootstrap: &str, nodes: Nodes) -> Outcome<Vec<Case>> {
     let folder = score::folder();
     let functions = folder.join("kafka-tools-functions.sh").display().to_string();
     let script = fs::read_to_string(folder.join("kafka-tools.sh"))?;

@@ -20,7 +20,7 @@ use crate::{
 };
 
 /// What the authors' own clusters are given (`tests/cluster_testing.py`, `tests/README.md`).
-pub const TERMS: Terms = Terms {
+pub(crate) const TERMS: Terms = Terms {
     settings: &[
         ("num.partitions", "4"),
         ("group.min.session.timeout.ms", "1000"),
@@ -48,7 +48,7 @@ pub const TERMS: Terms = Terms {
 const NO_AUTO_CREATE: &str = "noautocreate";
 
 /// What a broker is given in that scenario.
-pub const NO_AUTO_CREATE_TERMS: Terms = Terms {
+pub(crate) const NO_AUTO_CREATE_TERMS: Terms = Terms {
     settings: &[("num.partitions", "4"), ("auto.create.topics.enable", "false")],
     left_out: &[LeftOut {
         tests: &["0107_topic_recreate", "0111_delay_create_topics"],
@@ -61,7 +61,7 @@ pub const NO_AUTO_CREATE_TERMS: Terms = Terms {
 const NO_AUTO_CREATE_TESTS: [&str; 3] = ["0045", "0107", "0111"];
 
 /// What a broker is given for the tests of ACLs.
-pub const ACL_TERMS: Terms = Terms {
+pub(crate) const ACL_TERMS: Terms = Terms {
     settings: &[("num.partitions", "4"), AUTHORIZER, ("allow.everyone.if.no.acl.found", "true")],
     ..Terms::PLAIN
 };
@@ -110,7 +110,7 @@ const LIMIT: Duration = Duration::from_secs(1_200);
 ///
 /// # Errors
 /// The package managers' and compilers'.
-pub fn install() -> Outcome<PathBuf> {
+pub(crate) fn install() -> Outcome<PathBuf> {
     let source = source()?;
     let home = install::cache("suites/librdkafka")?;
     install::once(&home, &format!("{} {JSON}", source.display()), |home| {
@@ -129,7 +129,7 @@ pub fn install() -> Outcome<PathBuf> {
 ///
 /// # Errors
 /// The package manager's.
-pub fn tool_chain() -> Outcome<()> {
+pub(crate) fn tool_chain() -> Outcome<()> {
     debian("g++", &["g++"])?;
     debian("make", &["make"])?;
     if Path::new("/usr/include/openssl/ssl.h").exists() {
@@ -151,7 +151,7 @@ fn source() -> Outcome<PathBuf> {
 ///
 /// # Errors
 /// The source has no list of tests.
-pub fn cases(home: &Path, bootstrap: &str, protocol: &str) -> Outcome<Vec<Case>> {
+pub(crate) fn cases(home: &Path, bootstrap: &str, protocol: &str) -> Outcome<Vec<Case>> {
     cases_with(home, bootstrap, protocol, &ADMIN_PARTS)
 }
 
@@ -159,7 +159,7 @@ pub fn cases(home: &Path, bootstrap: &str, protocol: &str) -> Outcome<Vec<Case>>
 ///
 /// # Errors
 /// As [`cases`].
-pub fn acl_cases(home: &Path, bootstrap: &str) -> Outcome<Vec<Case>> {
+pub(crate) fn acl_cases(home: &Path, bootstrap: &str) -> Outcome<Vec<Case>> {
     let mut cases = cases_with(home, bootstrap, "classic", &ACL_PARTS)?;
     cases.retain(|case| case.name.contains('/') || ACL_TESTS.contains(&number(&case.name)));
     Ok(cases)
@@ -201,7 +201,7 @@ fn cases_with(home: &Path, bootstrap: &str, protocol: &str, parts: &[&str]) -> O
 ///
 /// # Errors
 /// As [`cases`].
-pub fn no_auto_create_cases(home: &Path, bootstrap: &str) -> Outcome<Vec<Case>> {
+pub(crate) fn no_auto_create_cases(home: &Path, bootstrap: &str) -> Outcome<Vec<Case>> {
     let mut cases = cases(home, bootstrap, "classic")?;
     cases.retain(|case| NO_AUTO_CREATE_TESTS.contains(&number(&case.name)));
     for case in &mut cases {

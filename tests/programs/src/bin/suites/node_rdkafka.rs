@@ -16,7 +16,7 @@ use crate::{
 };
 
 /// What the authors' compose file and the script that goes with it give a broker.
-pub const TERMS: Terms = Terms {
+pub(crate) const TERMS: Terms = Terms {
     settings: &[("num.partitions", "1"), ("group.initial.rebalance.delay.ms", "0")],
     topics: &["test", "test2", "test3", "test4", "test5", "test6"],
     ..Terms::PLAIN
@@ -37,7 +37,7 @@ const IN_SEQUENCE: &str = "Transactional Producer";
 ///
 /// # Errors
 /// The package managers' and the compiler's.
-pub fn install() -> Outcome<PathBuf> {
+pub(crate) fn install() -> Outcome<PathBuf> {
     let home = install::cache("suites/node-rdkafka")?;
     install::once(&home, &PACKAGES.join(" "), |home| {
         install::npm()?;
@@ -59,7 +59,7 @@ pub fn install() -> Outcome<PathBuf> {
 ///
 /// # Errors
 /// They cannot be listed.
-pub fn cases(home: &Path, bootstrap: &str) -> Outcome<Vec<Case>> {
+pub(crate) fn cases(home: &Path, bootstrap: &str) -> Outcome<Vec<Case>> {
     let mocha = || {
         let mut command = Command::new("node");
         command.arg(home.join("node_modules/mocha/bin/mocha.js"));

@@ -79,7 +79,7 @@ impl<'a> Difference<'a> {
 ///
 /// # Errors
 /// A file cannot be read or written, or the page has lost its marker.
-pub fn write() -> Outcome<()> {
+pub(crate) fn write() -> Outcome<()> {
     fs::write(responses_path(), current_responses()?)?;
     Ok(fs::write(path(), current_page()?)?)
 }

@@ -10,7 +10,7 @@ use millrace_tests::install::Outcome;
 use crate::{case::Case, crate_tests::Package, librdkafka, terms::Terms};
 
 /// What the authors' compose file gives a broker, and what the tests have written down of it.
-pub const TERMS: Terms = Terms {
+pub(crate) const TERMS: Terms = Terms {
     port: Some(9092),
     settings: &[("node.id", "0"), ("num.partitions", "3")],
     ..Terms::PLAIN
@@ -22,7 +22,7 @@ const PACKAGE: Package = Package { name: "rdkafka", version: "0.39.0", newer: &[
 ///
 /// # Errors
 /// The package managers' and the compiler's.
-pub fn install() -> Outcome<PathBuf> {
+pub(crate) fn install() -> Outcome<PathBuf> {
     librdkafka::tool_chain()?;
     PACKAGE.install()
 }
@@ -31,6 +31,6 @@ pub fn install() -> Outcome<PathBuf> {
 ///
 /// # Errors
 /// They cannot be listed.
-pub fn cases(home: &Path, bootstrap: &str) -> Outcome<Vec<Case>> {
+pub(crate) fn cases(home: &Path, bootstrap: &str) -> Outcome<Vec<Case>> {
     PACKAGE.cases(home, Duration::from_secs(120), &[("KAFKA_HOST", bootstrap)])
 }

@@ -16,7 +16,7 @@ use crate::{
 };
 
 /// What the authors' compose file gives a broker.
-pub const TERMS: Terms = Terms {
+pub(crate) const TERMS: Terms = Terms {
     settings: &[("auto.create.topics.enable", "false")],
     user: Some(User { name: "admin", password: "admin-secret" }),
     left_out: &[LeftOut {
@@ -33,7 +33,7 @@ const PACKAGE: Package =
 ///
 /// # Errors
 /// The package managers' and the compiler's.
-pub fn install() -> Outcome<PathBuf> {
+pub(crate) fn install() -> Outcome<PathBuf> {
     librdkafka::tool_chain()?;
     // A package that the tests are built with looks for a Java machine.
     debian("javac", &["default-jdk-headless"])?;
@@ -44,7 +44,7 @@ pub fn install() -> Outcome<PathBuf> {
 ///
 /// # Errors
 /// They cannot be listed.
-pub fn cases(home: &Path, bootstrap: &str) -> Outcome<Vec<Case>> {
+pub(crate) fn cases(home: &Path, bootstrap: &str) -> Outcome<Vec<Case>> {
     let sasl = security::address(bootstrap, SASL_OFFSET)?;
     let environment = [
         ("TEST_INTEGRATION", "1"),

@@ -22,7 +22,7 @@ use crate::{
 };
 
 /// What the authors' compose file gives each broker. Clients reach this one by way of the proxy.
-pub const TERMS: Terms = Terms {
+pub(crate) const TERMS: Terms = Terms {
     advertised_port: Some(FIRST_PROXY),
     settings: &[("auto.create.topics.enable", "false"), ("group.initial.rebalance.delay.ms", "0")],
     left_out: &[
@@ -65,7 +65,7 @@ const START_LIMIT: Duration = Duration::from_secs(10);
 ///
 /// # Errors
 /// The package managers' and the compiler's.
-pub fn install(nodes: Nodes) -> Outcome<PathBuf> {
+pub(crate) fn install(nodes: Nodes) -> Outcome<PathBuf> {
     let home = install::cache("suites")?.join("toxiproxy");
     let go = install::go()?;
     install::once(&home, PROXY_MODULE, |home| {
@@ -89,7 +89,7 @@ pub fn install(nodes: Nodes) -> Outcome<PathBuf> {
 ///
 /// # Errors
 /// The source cannot be read.
-pub fn cases(home: &Path) -> Outcome<Vec<Case>> {
+pub(crate) fn cases(home: &Path) -> Outcome<Vec<Case>> {
     let address = format!("http://{PROXY_ADDRESS}");
     let environment = [("TOXIPROXY_ADDR", address.as_str()), ("KAFKA_VERSION", "4.2.0")];
     let mut cases = Vec::new();
@@ -114,14 +114,14 @@ fn functions(source: &str) -> impl Iterator<Item = &str> {
 }
 
 /// The running proxy; ends with this value.
-pub struct Proxy(Child);
+pub(crate) struct Proxy(Child);
 
 impl Proxy {
     /// Starts it in front of the brokers at `addresses`, which stand in for all five.
     ///
     /// # Errors
     /// It does not start.
-    pub fn start(addresses: &[String]) -> Outcome<Self> {
+    pub(crate) fn start(addresses: &[String]) -> Outcome<Self> {
         let home = install::cache("suites/toxiproxy")?;
         let configuration = home.join("proxies.json");
         fs::write(&configuration, proxies(addresses))?;

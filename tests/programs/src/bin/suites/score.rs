@@ -20,7 +20,7 @@ const HEADING: &str = "test\tapache-kafka\tmillrace\treason\n";
 
 /// One test's line.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Line {
+pub(crate) struct Line {
     /// Apache Kafka's verdict, if it was asked.
     pub kafka: Option<Verdict>,
     /// Ours, if it was asked.
@@ -44,7 +44,7 @@ impl Line {
 }
 
 /// A suite's file of results.
-pub struct Score {
+pub(crate) struct Score {
     /// Whose it is: the suite's name.
     pub suite: &'static str,
     /// How many nodes the tests ran against.
@@ -54,14 +54,13 @@ pub struct Score {
 }
 
 /// Where the files are.
-pub fn folder() -> PathBuf {
+pub(crate) fn folder() -> PathBuf {
     millrace_tests::folder().join("compatibility")
 }
 
 impl Score {
     /// One without a line.
-    #[must_use]
-    pub fn new(suite: &'static str, nodes: Nodes) -> Self {
+    pub(crate) fn new(suite: &'static str, nodes: Nodes) -> Self {
         Self { suite, nodes, lines: BTreeMap::new() }
     }
 
@@ -69,7 +68,7 @@ impl Score {
     ///
     /// # Errors
     /// The file cannot be read, or has a line that is not one of ours.
-    pub fn read(suite: &'static str, nodes: Nodes) -> Outcome<Self> {
+    pub(crate) fn read(suite: &'static str, nodes: Nodes) -> Outcome<Self> {
         let text = match fs::read_to_string(path(suite, nodes)) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => String::new(),
             read => read?,
@@ -94,7 +93,7 @@ impl Score {
     ///
     /// # Errors
     /// As for [`Self::read`] and [`Self::write`].
-    pub fn update<T>(
+    pub(crate) fn update<T>(
         suite: &'static str,
         nodes: Nodes,
         change: impl FnOnce(&mut Self) -> T,
@@ -108,7 +107,12 @@ impl Score {
     }
 
     /// Takes a verdict down; what is unexpected about it, if anything.
-    pub fn note(&mut self, make: Make, test: &str, verdict: Verdict) -> Option<&'static str> {
+    pub(crate) fn note(
+        &mut self,
+        make: Make,
+        test: &str,
+        verdict: Verdict,
+    ) -> Option<&'static str> {
         let line = self.lines.entry(test.to_owned()).or_default();
         match make {
             Make::Kafka => {
@@ -123,7 +127,7 @@ impl Score {
     }
 
     /// Keeps a line for each of these tests, which are all that the suite has now, and no other.
-    pub fn keep_only(&mut self, tests: &[Case]) {
+    pub(crate) fn keep_only(&mut self, tests: &[Case]) {
         self.lines.retain(|name, _| tests.iter().any(|test| test.name == *name));
         for test in tests {
             self.lines.entry(test.name.clone()).or_default();
@@ -145,8 +149,7 @@ impl Score {
     }
 
     /// How many tests Apache Kafka and ours passed, and of how many.
-    #[must_use]
-    pub fn passed(&self) -> [usize; 3] {
+    pub(crate) fn passed(&self) -> [usize; 3] {
         let passed = |verdict: fn(&Line) -> Option<Verdict>| {
             self.lines.values().filter(|line| verdict(line) == Some(Verdict::Passed)).count()
         };
@@ -154,15 +157,13 @@ impl Score {
     }
 
     /// How many tests Apache Kafka and ours have a verdict for.
-    #[must_use]
-    pub fn run(&self) -> [usize; 2] {
+    pub(crate) fn run(&self) -> [usize; 2] {
         let lines = || self.lines.values();
         [lines().filter_map(|it| it.kafka).count(), lines().filter_map(|it| it.millrace).count()]
     }
 
     /// The same as a line for people.
-    #[must_use]
-    pub fn summary(&self) -> String {
+    pub(crate) fn summary(&self) -> String {
         let [kafka, millrace, all] = self.passed();
         let ([kafka_run, millrace_run], name) = (self.run(), self.suite);
         format!(

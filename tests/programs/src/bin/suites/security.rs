@@ -10,16 +10,16 @@ use millrace_net::client::{
 use millrace_tests::{install::Outcome, pki::Authority};
 
 /// How many ports in a row a node with these listeners takes.
-pub const PORTS_PER_NODE: u16 = 3;
+pub(crate) const PORTS_PER_NODE: u16 = 3;
 /// How far the `SASL_PLAINTEXT` port is from the plaintext port.
-pub const SASL_OFFSET: u16 = 1;
+pub(crate) const SASL_OFFSET: u16 = 1;
 /// How far the `SSL` port is from it.
-pub const TLS_OFFSET: u16 = 2;
+pub(crate) const TLS_OFFSET: u16 = 2;
 
 const SCRAM_ITERATIONS: u32 = 4096;
 
 /// The user that a suite's tests log in as, with PLAIN or SCRAM.
-pub struct User {
+pub(crate) struct User {
     /// Its name.
     pub name: &'static str,
     /// Its password.
@@ -28,8 +28,7 @@ pub struct User {
 
 impl User {
     /// The broker settings of both listeners, with a certificate from `authority`.
-    #[must_use]
-    pub fn broker_settings(&self, authority: &Authority) -> Vec<(&'static str, String)> {
+    pub(crate) fn broker_settings(&self, authority: &Authority) -> Vec<(&'static str, String)> {
         let Self { name, password } = self;
         let package = "org.apache.kafka.common.security";
         let plain =
@@ -52,7 +51,7 @@ impl User {
     ///
     /// # Errors
     /// The broker refuses them.
-    pub fn create(&self, bootstrap: &str) -> Outcome<()> {
+    pub(crate) fn create(&self, bootstrap: &str) -> Outcome<()> {
         let mut admin = Admin::connect(ClientConfig::new(bootstrap))?;
         for mechanism in [ScramMechanism::Sha256, ScramMechanism::Sha512] {
             admin.set_credential(self.name, mechanism, self.password, SCRAM_ITERATIONS)?;
@@ -62,8 +61,7 @@ impl User {
 }
 
 /// Both listeners of the node with this plaintext port, as the setting `listeners` lists them.
-#[must_use]
-pub fn listeners(host: &str, port: u16) -> String {
+pub(crate) fn listeners(host: &str, port: u16) -> String {
     format!("SASL_PLAINTEXT://{host}:{},SSL://{host}:{}", port + SASL_OFFSET, port + TLS_OFFSET)
 }
 
@@ -71,7 +69,7 @@ pub fn listeners(host: &str, port: u16) -> String {
 ///
 /// # Errors
 /// `plaintext` is not an IP address with a port.
-pub fn address(plaintext: &str, offset: u16) -> Outcome<String> {
+pub(crate) fn address(plaintext: &str, offset: u16) -> Outcome<String> {
     let plaintext: SocketAddr = plaintext.parse()?;
     Ok(SocketAddr::new(plaintext.ip(), plaintext.port() + offset).to_string())
 }

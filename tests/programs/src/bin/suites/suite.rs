@@ -12,7 +12,7 @@ use crate::{
 
 /// Somebody else's suite.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub enum Suite {
+pub(crate) enum Suite {
     /// librdkafka's own, as the crate `rdkafka-sys` carries it.
     Librdkafka,
     /// The same over the consumer protocol of KIP-848.
@@ -41,8 +41,7 @@ pub enum Suite {
 
 impl Suite {
     /// Its name on the command line and of its file of results.
-    #[must_use]
-    pub fn name(self) -> &'static str {
+    pub(crate) fn name(self) -> &'static str {
         match self {
             Self::Librdkafka => "librdkafka",
             Self::LibrdkafkaConsumer => "librdkafka-consumer",
@@ -60,8 +59,7 @@ impl Suite {
     }
 
     /// What its tests assume, the same for every make of broker.
-    #[must_use]
-    pub fn terms(self) -> &'static Terms {
+    pub(crate) fn terms(self) -> &'static Terms {
         match self {
             Self::Librdkafka | Self::LibrdkafkaConsumer => &librdkafka::TERMS,
             Self::LibrdkafkaNoauto => &librdkafka::NO_AUTO_CREATE_TERMS,
@@ -81,7 +79,7 @@ impl Suite {
     ///
     /// # Errors
     /// The package managers' and compilers'.
-    pub fn install(self, nodes: Nodes) -> Outcome<PathBuf> {
+    pub(crate) fn install(self, nodes: Nodes) -> Outcome<PathBuf> {
         match self {
             Self::Librdkafka
             | Self::LibrdkafkaConsumer
@@ -102,7 +100,7 @@ impl Suite {
     ///
     /// # Errors
     /// It does not start.
-    pub fn proxy(self, addresses: &[String]) -> Outcome<Option<sarama::Proxy>> {
+    pub(crate) fn proxy(self, addresses: &[String]) -> Outcome<Option<sarama::Proxy>> {
         match self {
             Self::Sarama => sarama::Proxy::start(addresses).map(Some),
             _ => Ok(None),
@@ -114,7 +112,7 @@ impl Suite {
     ///
     /// # Errors
     /// The suite does not say which there are, or has none.
-    pub fn cases(
+    pub(crate) fn cases(
         self,
         home: &Path,
         bootstrap: &str,

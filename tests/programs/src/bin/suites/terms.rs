@@ -9,14 +9,14 @@ use crate::{
 };
 
 /// The reason for leaving out tests that do run on three nodes.
-pub const SEVERAL_BROKERS: &str = "several brokers";
+pub(crate) const SEVERAL_BROKERS: &str = "several brokers";
 
 /// The setting that turns ACLs on.
-pub const AUTHORIZER: (&str, &str) =
+pub(crate) const AUTHORIZER: (&str, &str) =
     ("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer");
 
 /// One suite's terms.
-pub struct Terms {
+pub(crate) struct Terms {
     /// The port that its tests have written down, if they have.
     pub port: Option<u16>,
     /// The port that clients are told to use, where the suite has a proxy before the broker.
@@ -32,7 +32,7 @@ pub struct Terms {
 }
 
 /// Tests that want what these runs do not have, for either make of broker.
-pub struct LeftOut {
+pub(crate) struct LeftOut {
     /// Their names; `*` stands for any text.
     pub tests: &'static [&'static str],
     /// What they want.
@@ -41,7 +41,7 @@ pub struct LeftOut {
 
 impl Terms {
     /// Those of a suite that wants a broker as it comes.
-    pub const PLAIN: Self = Self {
+    pub(crate) const PLAIN: Self = Self {
         port: None,
         advertised_port: None,
         settings: &[],
@@ -51,8 +51,7 @@ impl Terms {
     };
 
     /// The client listeners of the node with this plaintext port.
-    #[must_use]
-    pub fn listeners(&self, host: &str, port: u16) -> String {
+    pub(crate) fn listeners(&self, host: &str, port: u16) -> String {
         let plaintext = format!("PLAINTEXT://{host}:{port}");
         match self.user {
             Some(_) => format!("{plaintext},{}", security::listeners(host, port)),
@@ -61,28 +60,24 @@ impl Terms {
     }
 
     /// The host that clients are told to use.
-    #[must_use]
-    pub fn advertised_host(&self) -> &'static str {
+    pub(crate) fn advertised_host(&self) -> &'static str {
         let listener = self.setting("advertised.listeners");
         let address = listener.and_then(|it| it.strip_prefix("PLAINTEXT://")?.rsplit_once(':'));
         address.map_or("127.0.0.1", |(host, _)| host)
     }
 
     /// How many client ports in a row each node takes.
-    #[must_use]
-    pub fn ports_per_node(&self) -> u16 {
+    pub(crate) fn ports_per_node(&self) -> u16 {
         if self.user.is_some() { security::PORTS_PER_NODE } else { 1 }
     }
 
     /// The value of a broker setting, if the suite has one.
-    #[must_use]
-    pub fn setting(&self, name: &str) -> Option<&'static str> {
+    pub(crate) fn setting(&self, name: &str) -> Option<&'static str> {
         self.settings.iter().find(|(given, _)| *given == name).map(|(_, value)| *value)
     }
 
     /// Whether the test is run on this number of nodes.
-    #[must_use]
-    pub fn include(&self, test: &str, nodes: Nodes) -> bool {
+    pub(crate) fn include(&self, test: &str, nodes: Nodes) -> bool {
         let applies = |it: &&LeftOut| nodes == Nodes::One || it.reason != SEVERAL_BROKERS;
         let mut patterns = self.left_out.iter().filter(applies).flat_map(|it| it.tests);
         !patterns.any(|pattern| matches(pattern, test))

@@ -20,12 +20,12 @@ use crate::mirror::{
     },
 };
 
-pub const TOPICS: [&str; 2] = ["a", "b"];
+pub(crate) const TOPICS: [&str; 2] = ["a", "b"];
 const GROUPS: [(&str, GroupKind); 3] =
     [("g", GroupKind::Consumer), ("h", GroupKind::Streams), ("q", GroupKind::Share)];
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Log {
+pub(crate) struct Log {
     pub start: i64,
     pub end: i64,
     /// The first offset of the open transaction.
@@ -33,7 +33,7 @@ pub struct Log {
 }
 
 #[derive(Clone, Debug, Default)]
-pub struct Cluster {
+pub(crate) struct Cluster {
     pub logs: BTreeMap<Key, Log>,
     pub groups: Groups,
     /// The topics that take no writes. On the target, this is only used for a return.
@@ -42,7 +42,7 @@ pub struct Cluster {
     outage: usize,
 }
 
-pub struct Model {
+pub(crate) struct Model {
     pub random: Random,
     pub now: Duration,
     /// The chance in percent of a fault, and of a change, at each request.
@@ -76,12 +76,12 @@ pub struct Model {
 }
 
 /// Every third offset after the cut is a marker, which Kafka does not get.
-pub fn translated(cut: i64, offset: i64) -> i64 {
+pub(crate) fn translated(cut: i64, offset: i64) -> i64 {
     if offset <= cut { offset } else { offset - (offset - cut) / 3 }
 }
 
 impl Model {
-    pub fn new(random: &mut Random) -> Self {
+    pub(crate) fn new(random: &mut Random) -> Self {
         let mut source = Cluster::default();
         for topic in TOPICS {
             source.logs.insert((topic.into(), 0), Log { end: 20, ..Log::default() });
@@ -116,14 +116,14 @@ impl Model {
         }
     }
 
-    pub fn require(&mut self, holds: bool, rule: &str) {
+    pub(crate) fn require(&mut self, holds: bool, rule: &str) {
         if !holds {
             self.violation.get_or_insert(rule.to_owned());
         }
     }
 
     /// Ends all faults and changes, as an operator does before repeating a command.
-    pub fn heal(&mut self) {
+    pub(crate) fn heal(&mut self) {
         (self.faults, self.changes, self.refuses_fence) = (0, 0, false);
         (self.is_recreated, self.source.outage, self.target.outage) = (false, 0, 0);
         for group in self.source.groups.values_mut().chain(self.target.groups.values_mut()) {
@@ -132,7 +132,7 @@ impl Model {
     }
 
     /// Forgets what a process knows.
-    pub fn restart(&mut self) {
+    pub(crate) fn restart(&mut self) {
         (self.is_copying, self.has_newcomer, self.is_cancelled) = (false, false, false);
         (self.failures, self.said) = (0, Vec::new());
     }
@@ -141,7 +141,7 @@ impl Model {
         if role == Role::Source { &mut self.source } else { &mut self.target }
     }
 
-    pub fn groups(&mut self, role: Role) -> Groups {
+    pub(crate) fn groups(&mut self, role: Role) -> Groups {
         let mut groups = self.cluster(role).groups.clone();
         for (id, group) in groups.iter_mut().filter(|_| role == Role::Target) {
             let copied = group.offsets.iter().filter(|(key, it)| {
@@ -154,7 +154,7 @@ impl Model {
     }
 
     /// One thing that a client or an operator does to the cluster that has the writes.
-    pub fn disturb(&mut self, role: Role) {
+    pub(crate) fn disturb(&mut self, role: Role) {
         let mut random = Random::new(self.random.bits());
         let (now, is_forward) = (self.now, role == Role::Source);
         let cluster = self.cluster(role);

@@ -7,7 +7,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use millrace_net::client::{
+use millrace_client::{
     error::Result,
     shaped::{Leaders, ShapedConsumer, Tag, Template},
 };
@@ -35,7 +35,7 @@ pub(super) struct Consumers<'s> {
 
 impl<'s> Consumers<'s> {
     /// A consumer that reads after the load connects then, because brokers close idle connections.
-    pub fn new(
+    pub(crate) fn new(
         shared: &'s Shared,
         place: SetPosition,
         topic: &'s str,
@@ -67,13 +67,13 @@ impl<'s> Consumers<'s> {
         Ok(())
     }
 
-    pub fn sockets(&self) -> impl Iterator<Item = BorrowedFd<'_>> {
+    pub(crate) fn sockets(&self) -> impl Iterator<Item = BorrowedFd<'_>> {
         self.connections.iter().map(|it| it.1.as_fd())
     }
 
     /// Takes one flag of `readable` for each socket. Returns how many batches came, or `None` if a
     /// consumer failed, which ends all of them.
-    pub fn serve(
+    pub(crate) fn serve(
         &mut self,
         clock: Clock,
         readable: &mut impl Iterator<Item = bool>,
@@ -128,7 +128,7 @@ impl<'s> Consumers<'s> {
         own
     }
 
-    pub fn finish(self) -> Vec<(usize, Read)> {
+    pub(crate) fn finish(self) -> Vec<(usize, Read)> {
         self.read.into_iter().collect()
     }
 }

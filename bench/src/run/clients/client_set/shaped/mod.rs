@@ -15,7 +15,7 @@ use std::{
     time::Duration,
 };
 
-use millrace_net::client::{
+use millrace_client::{
     error::{ClientError, Result},
     shaped::{Template, wait_readable},
 };
@@ -53,7 +53,7 @@ pub(super) struct Threads {
 
 impl Threads {
     /// Returns once the clients have connected.
-    pub fn spawn(load: &Load, set: SetPosition) -> Result<Self> {
+    pub(crate) fn spawn(load: &Load, set: SetPosition) -> Result<Self> {
         let (job, mut this) = (&load.shared.job, Self::default());
         let producers = job.producers(set).count();
         let limit = Some(job.scenario.write_limit_bytes).filter(|it| *it > 0).unwrap_or(usize::MAX);
@@ -76,7 +76,7 @@ impl Threads {
         Ok(this)
     }
 
-    pub fn client(&self) -> Option<String> {
+    pub(crate) fn client(&self) -> Option<String> {
         let (version, count) = (env!("CARGO_PKG_VERSION"), self.handles.len());
         (count > 0).then(|| format!("millrace {version} with shaped batches, threads: {count}"))
     }
@@ -85,15 +85,15 @@ impl Threads {
         !self.handles.is_empty() && !self.handles.iter().any(JoinHandle::is_finished)
     }
 
-    pub fn is_producing(&self) -> bool {
+    pub(crate) fn is_producing(&self) -> bool {
         self.are_running() && self.counters.finished.load(Relaxed) < self.handles.len()
     }
 
-    pub fn is_reading(&self) -> bool {
+    pub(crate) fn is_reading(&self) -> bool {
         self.are_running() && self.counters.failed.load(Relaxed) == 0
     }
 
-    pub fn join(&mut self) -> Result<ClientResults> {
+    pub(crate) fn join(&mut self) -> Result<ClientResults> {
         let mut all = ClientResults::default();
         for handle in self.handles.drain(..) {
             let one = joined(handle)?;

@@ -10,7 +10,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use millrace_net::client::{
+use millrace_client::{
     error::{ClientError, Result},
     shaped::{Leaders, ShapedProducer, Template},
 };
@@ -42,7 +42,7 @@ pub(super) struct Producers<'s> {
 
 impl<'s> Producers<'s> {
     /// `index` is that of the thread in its process.
-    pub fn connect(
+    pub(crate) fn connect(
         shared: &'s Shared,
         (place, index): (SetPosition, usize),
         topic: &str,
@@ -69,21 +69,21 @@ impl<'s> Producers<'s> {
         Ok(Self { shared, recorder, connections, sequences, handed: Handed::default() })
     }
 
-    pub fn sockets(&self) -> impl Iterator<Item = BorrowedFd<'_>> {
+    pub(crate) fn sockets(&self) -> impl Iterator<Item = BorrowedFd<'_>> {
         self.connections.iter().map(|it| it.link.as_fd())
     }
 
-    pub fn are_idle(&self) -> bool {
+    pub(crate) fn are_idle(&self) -> bool {
         self.connections.iter().all(|it| it.in_flight.is_empty())
     }
 
-    pub fn have_unsent(&self) -> bool {
+    pub(crate) fn have_unsent(&self) -> bool {
         self.connections.iter().any(|it| it.link.has_unsent())
     }
 
     /// Takes one flag of `readable` for each socket. Drops the connections that fail. Returns the
     /// time spent on readable ones. Checking the others fills any spare time, so it is no work.
-    pub fn serve(
+    pub(crate) fn serve(
         &mut self,
         clock: Clock,
         readable: &mut impl Iterator<Item = bool>,
@@ -162,7 +162,7 @@ impl<'s> Producers<'s> {
         self.shared.is_stopped.store(true, Relaxed);
     }
 
-    pub fn finish(self) -> Handed {
+    pub(crate) fn finish(self) -> Handed {
         self.handed
     }
 }

@@ -54,7 +54,6 @@ pub(in crate::handler) async fn heartbeat(
             HeartbeatError::InvalidTopology(why) => {
                 (ErrorCode::StreamsInvalidTopology, Some(&**why))
             }
-            _ => (ErrorCode::UnknownServerError, None),
         };
         filled!(Response { error_code: code.code(), error_message: reason.map(message) })
     })

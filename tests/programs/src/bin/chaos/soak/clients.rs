@@ -32,11 +32,11 @@ use crate::history::Shared;
 
 /// Each transaction writes its number to every partition of this topic. It is the transactional ID
 /// too.
-pub const LEDGER: &str = "ledger";
-pub const LEDGER_PARTITIONS: i32 = 3;
+pub(crate) const LEDGER: &str = "ledger";
+pub(crate) const LEDGER_PARTITIONS: i32 = 3;
 
 /// Each transaction also writes its [`balance`] to this compacted topic.
-pub const BALANCES: &str = "balances";
+pub(crate) const BALANCES: &str = "balances";
 
 /// The time between two jobs, and between two numbers for the Streams worker.
 const STEP_MS: u8 = 250;
@@ -46,7 +46,7 @@ const WORK: Duration = Duration::from_millis(500);
 
 /// What the producer knows of a transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Ending {
+pub(crate) enum Ending {
     Committed,
     Aborted,
     /// The commit failed, and may have taken effect.
@@ -54,7 +54,7 @@ pub enum Ending {
 }
 
 /// The key and the value that a transaction writes to [`BALANCES`]. Some are tombstones.
-pub fn balance(number: usize) -> (String, Option<String>) {
+pub(crate) fn balance(number: usize) -> (String, Option<String>) {
     (format!("k{}", number % 5), (!number.is_multiple_of(7)).then(|| number.to_string()))
 }
 
@@ -86,14 +86,14 @@ fn lock<T>(value: &Mutex<T>) -> MutexGuard<'_, T> {
 }
 
 /// The running clients. The share consumers end with the process.
-pub struct NativeClients {
+pub(crate) struct NativeClients {
     state: Arc<State>,
     producers: [JoinHandle<()>; 2],
 }
 
 impl NativeClients {
     /// Starts them. One that gives up notes its failure in `history`.
-    pub fn start(servers: &Servers, history: &Shared, seed: u64) -> Self {
+    pub(crate) fn start(servers: &Servers, history: &Shared, seed: u64) -> Self {
         let state = Arc::new(State {
             must_stop: AtomicBool::new(false),
             endings: Mutex::default(),
@@ -115,43 +115,43 @@ impl NativeClients {
     }
 
     /// The counts of committed transactions and of confirmed jobs.
-    pub fn progress(&self) -> [usize; 2] {
+    pub(crate) fn progress(&self) -> [usize; 2] {
         let endings = lock(&self.state.endings);
         let committed = endings.iter().filter(|it| **it == Ending::Committed).count();
         [committed, self.state.confirmed_jobs.load(Ordering::Relaxed)]
     }
 
     /// Names a client that has made no progress since `before`.
-    pub fn stuck_since(&self, before: [usize; 2]) -> Option<String> {
+    pub(crate) fn stuck_since(&self, before: [usize; 2]) -> Option<String> {
         let now = self.progress();
         let stuck = (0..2).find(|it| now[*it] == before[*it])?;
         Some(["no transaction commits", "no job is confirmed"][stuck].to_owned())
     }
 
     /// Tells the producers to stop, and returns whether they have.
-    pub fn stop_producers(&self) -> bool {
+    pub(crate) fn stop_producers(&self) -> bool {
         self.state.must_stop.store(true, Ordering::Relaxed);
         self.producers.iter().all(JoinHandle::is_finished)
     }
 
     /// How each transaction has ended, by its number.
-    pub fn endings(&self) -> Vec<Ending> {
+    pub(crate) fn endings(&self) -> Vec<Ending> {
         lock(&self.state.endings).clone()
     }
 
     /// The numbers that were sent. There are as many jobs.
-    pub fn input(&self) -> Input {
+    pub(crate) fn input(&self) -> Input {
         *lock(&self.state.input)
     }
 
     /// The share consumers' journal.
-    pub fn journal(&self) -> String {
+    pub(crate) fn journal(&self) -> String {
         lock(&self.state.journal).clone()
     }
 }
 
 /// An idempotent producer that outlasts every fault.
-pub fn producer(servers: &Servers) -> Outcome<Producer> {
+pub(crate) fn producer(servers: &Servers) -> Outcome<Producer> {
     let mut config = ProducerConfig::new(&servers.bootstrap);
     (config.delivery_timeout_ms, config.max_block_ms) = (3_600_000, 3_600_000);
     config.client.metadata_max_age_ms = 10_000;
@@ -159,7 +159,7 @@ pub fn producer(servers: &Servers) -> Outcome<Producer> {
 }
 
 /// A record without a key.
-pub fn record<'a>(topic: &'a str, partition: i32, value: &'a str) -> ProducerRecord<'a> {
+pub(crate) fn record<'a>(topic: &'a str, partition: i32, value: &'a str) -> ProducerRecord<'a> {
     let (partition, value) = (Some(partition), Some(value.as_bytes()));
     ProducerRecord { topic, partition, value, ..ProducerRecord::default() }
 }
@@ -273,12 +273,16 @@ fn work(servers: &Servers, state: &State, worker: usize) -> Outcome<()> {
 }
 
 /// A key or a value without its padding.
-pub fn text(bytes: Option<&[u8]>) -> String {
+pub(crate) fn text(bytes: Option<&[u8]>) -> String {
     String::from_utf8_lossy(bytes.unwrap_or_default()).trim_end().to_owned()
 }
 
 /// The records of a topic up to its high watermarks, by partition and offset.
-pub fn read(servers: &Servers, topic: &str, isolation: IsolationLevel) -> Outcome<Vec<Record>> {
+pub(crate) fn read(
+    servers: &Servers,
+    topic: &str,
+    isolation: IsolationLevel,
+) -> Outcome<Vec<Record>> {
     let ends = view::patiently(|| {
         let mut admin = view::admin(servers)?;
         let metadata = admin.metadata(Some(&[topic]))?;

@@ -17,10 +17,10 @@ use super::{
 use crate::{TOPIC, nodes::IDS};
 
 /// The topic for DeleteRecords. Each value is its record's offset.
-pub const TRIMMED: &str = "trimmed";
+pub(crate) const TRIMMED: &str = "trimmed";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Command {
+pub(crate) enum Command {
     Reassign,
     Drain,
     RollingRestart,
@@ -38,7 +38,7 @@ pub enum Command {
 }
 
 impl Command {
-    pub const ALL: [Self; 14] = [
+    pub(crate) const ALL: [Self; 14] = [
         Self::Reassign,
         Self::Drain,
         Self::RollingRestart,

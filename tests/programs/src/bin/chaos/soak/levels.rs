@@ -13,21 +13,21 @@ const LEVELS: [(&str, u64); 3] =
 const CACHED_FILES_MAX: usize = 4 * OPEN_SEALED_FILES;
 
 /// A node's metrics page.
-pub struct Metrics(String);
+pub(crate) struct Metrics(String);
 
 impl Metrics {
-    pub fn new(page: String) -> Self {
+    pub(crate) fn new(page: String) -> Self {
         Self(page)
     }
 
     /// The groups whose lag it shows.
-    pub fn groups_with_lag(&self) -> impl Iterator<Item = String> {
+    pub(crate) fn groups_with_lag(&self) -> impl Iterator<Item = String> {
         let series = self.0.lines().filter(|line| line.starts_with("millrace_group_lag_records{"));
         series.filter_map(|it| Some(it.split_once("group=\"")?.1.split_once('"')?.0.to_owned()))
     }
 
     /// The sum of a metric's series whose labels contain `label`. Each must be a whole number.
-    pub fn sum(&self, name: &str, label: &str) -> Outcome<u64> {
+    pub(crate) fn sum(&self, name: &str, label: &str) -> Outcome<u64> {
         let series = self.0.lines().filter_map(|line| line.strip_prefix(name));
         let own = series.filter(|rest| rest.starts_with([' ', '{']) && rest.contains(label));
         let values = own.filter_map(|rest| rest.rsplit(' ').next());
@@ -39,7 +39,7 @@ impl Metrics {
 
 /// One measurement of a node.
 #[derive(Clone, Copy, Debug)]
-pub struct Sample {
+pub(crate) struct Sample {
     /// In the order of [`LEVELS`].
     levels: [u64; 3],
     cache_bytes: u64,
@@ -50,7 +50,7 @@ pub struct Sample {
 impl Sample {
     /// Measures a running node. io_uring's workers belong to the kernel, and do not count. Sealed
     /// segments that stay open for readers are a cache too, which must keep within its limit.
-    pub fn of(pid: u32, metrics: &Metrics) -> Outcome<Self> {
+    pub(crate) fn of(pid: u32, metrics: &Metrics) -> Outcome<Self> {
         let links = fs::read_dir(format!("/proc/{pid}/fd"))?.flatten().map(|it| it.path());
         let (cached, others): (Vec<_>, Vec<_>) = links.partition(|it| is_segment_for_reading(it));
         if cached.len() > CACHED_FILES_MAX {
@@ -87,7 +87,7 @@ impl fmt::Display for Sample {
 
 /// Describes the median of each level in each quarter of the samples, and names the levels that
 /// grow from the second quarter to the last. The first quarter is the warm-up.
-pub fn trend(samples: &[Sample]) -> (String, Vec<&'static str>) {
+pub(crate) fn trend(samples: &[Sample]) -> (String, Vec<&'static str>) {
     let (mut lines, mut growing) = (Vec::new(), Vec::new());
     for (index, (name, growth_max)) in LEVELS.into_iter().enumerate() {
         let medians = [0, 1, 2, 3].map(|quarter| {

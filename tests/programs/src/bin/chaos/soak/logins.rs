@@ -13,13 +13,13 @@ use millrace_tests::{broker, cluster::Node, command, install::Outcome, view::Ser
 use crate::nodes::Nodes;
 
 /// The super user. It logs in with PLAIN, because a new cluster has no SCRAM user.
-pub const ADMIN: &str = "admin";
+pub(crate) const ADMIN: &str = "admin";
 
 /// The user of the load, which has only its ACLs.
-pub const APP: &str = "app";
+pub(crate) const APP: &str = "app";
 
 /// The password of both.
-pub const PASSWORD: &str = "soak-secret";
+pub(crate) const PASSWORD: &str = "soak-secret";
 
 /// Each node has a network namespace to itself, so this port is free.
 const METRICS_PORT: u16 = 9404;
@@ -28,7 +28,7 @@ const PLAIN: &str = "org.apache.kafka.common.security.plain.PlainLoginModule req
 const SCRAM: &str = "org.apache.kafka.common.security.scram.ScramLoginModule required";
 
 /// Makes the settings of clients.
-pub struct Logins {
+pub(crate) struct Logins {
     bootstrap: String,
     truststore: String,
     admin_file: PathBuf,
@@ -36,7 +36,7 @@ pub struct Logins {
 
 impl Logins {
     /// Secures the client and metrics listeners of nodes that do not run yet.
-    pub fn secure(nodes: &mut Nodes, folder: &Path) -> Outcome<Self> {
+    pub(crate) fn secure(nodes: &mut Nodes, folder: &Path) -> Outcome<Self> {
         nodes.cluster.nodes().iter_mut().for_each(secure);
         let (bootstrap, truststore) = (nodes.cluster.bootstrap(), nodes.authority.truststore());
         let logins = Self { bootstrap, truststore, admin_file: folder.join("admin.properties") };
@@ -45,7 +45,7 @@ impl Logins {
     }
 
     /// The text of a user's properties file, for Java's clients and ours.
-    pub fn properties(&self, user: &str, password: &str) -> String {
+    pub(crate) fn properties(&self, user: &str, password: &str) -> String {
         let (mechanism, module) =
             if user == ADMIN { ("PLAIN", PLAIN) } else { ("SCRAM-SHA-512", SCRAM) };
         format!(
@@ -57,12 +57,12 @@ impl Logins {
     }
 
     /// The super user's properties file.
-    pub fn admin_file(&self) -> &Path {
+    pub(crate) fn admin_file(&self) -> &Path {
         &self.admin_file
     }
 
     /// How a native client connects as this user.
-    pub fn servers(&self, user: &str, password: &str) -> Outcome<Servers> {
+    pub(crate) fn servers(&self, user: &str, password: &str) -> Outcome<Servers> {
         let (mut settings, text) = (SecuritySettings::default(), self.properties(user, password));
         for (name, value) in text.lines().filter_map(|line| line.split_once('=')) {
             assert!(settings.set_if_known(name, value), "{name} is a security setting");
@@ -71,7 +71,7 @@ impl Logins {
     }
 
     /// Runs a `millrace` command as the super user once, and returns its output.
-    pub fn try_command(&self, words: &str, input: &str) -> Outcome<String> {
+    pub(crate) fn try_command(&self, words: &str, input: &str) -> Outcome<String> {
         let mut command = bounded_millrace();
         command.args(words.split_whitespace()).args(["-b", &self.bootstrap, "--command-config"]);
         command.arg(&self.admin_file);
@@ -79,13 +79,13 @@ impl Logins {
     }
 
     /// The same, but repeats a command that fails, as an operator would during a fail-over.
-    pub fn command(&self, words: &str, input: &str) -> Outcome<String> {
+    pub(crate) fn command(&self, words: &str, input: &str) -> Outcome<String> {
         let attempt = || self.try_command(words, input).inspect_err(|it| println!("again: {it}"));
         millrace_tests::view::patiently(attempt)
     }
 
     /// The metrics page of the node on `host`.
-    pub fn scrape(&self, host: IpAddr) -> Outcome<String> {
+    pub(crate) fn scrape(&self, host: IpAddr) -> Outcome<String> {
         let mut curl = Command::new("curl");
         curl.args(["-sSf", "--noproxy", "*", "--max-time", "20", "--cacert", &self.truststore]);
         curl.args(["--user", &format!("{ADMIN}:{PASSWORD}")]);
@@ -95,14 +95,14 @@ impl Logins {
 }
 
 /// The `millrace` binary, which is ended if it hangs.
-pub fn bounded_millrace() -> Command {
+pub(crate) fn bounded_millrace() -> Command {
     let mut command = broker::millrace(Path::new("timeout"));
     command.arg("10m").arg(broker::binary());
     command
 }
 
 /// The standard output of a command that succeeds. An error has all that it printed.
-pub fn output_of(command: Command, input: &str) -> Outcome<String> {
+pub(crate) fn output_of(command: Command, input: &str) -> Outcome<String> {
     let output = command::finish(command, input);
     let [printed, said] = [&output.stdout, &output.stderr].map(|it| String::from_utf8_lossy(it));
     if !output.status.success() {

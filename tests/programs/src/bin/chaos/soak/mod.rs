@@ -45,7 +45,7 @@ const FAULTS: [Fault; 8] = [
 ];
 
 #[derive(clap::Args)]
-pub struct Arguments {
+pub(crate) struct Arguments {
     /// How long the faults and commands go on; those that have not run by then follow once
     #[arg(long, default_value = "60", value_name = "N")]
     minutes: f64,
@@ -82,13 +82,13 @@ impl fmt::Display for Step {
 }
 
 /// Installs what needs the host's network.
-pub fn install() -> Outcome<()> {
+pub(crate) fn install() -> Outcome<()> {
     let _installed = (stores::weed(), stream_workers::streams_worker());
     millrace_tests::install::debian("curl", &["curl"])
 }
 
 /// Runs the soak.
-pub fn run(arguments: &Arguments, jars: &Path, seed: u64) -> Outcome<()> {
+pub(crate) fn run(arguments: &Arguments, jars: &Path, seed: u64) -> Outcome<()> {
     let length = Duration::try_from_secs_f64(arguments.minutes * 60.0)?;
     let steps = chosen_steps(&arguments.only)?;
     let mut soak = setup::start(broker::fresh_folder("soak"), jars, seed)?;

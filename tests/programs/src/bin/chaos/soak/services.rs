@@ -23,14 +23,14 @@ use millrace_tests::{
 use super::logins::{self, APP, Logins, PASSWORD};
 
 /// The worker's `application.id`, which also starts the names of its topics and transactional IDs.
-pub const STREAMS_GROUP: &str = "worker";
+pub(crate) const STREAMS_GROUP: &str = "worker";
 
 /// Two members that commit seldom. A killed worker's transactions stay open until their timeout.
 const STREAMS_SETTINGS: &str = "num.stream.threads=2\ncommit.interval.ms=2000\npoll.ms=500\n\
                                 fetch.max.wait.ms=1000\ntransaction.timeout.ms=20000\n";
 
 /// The processes. They are killed when this is dropped.
-pub struct Services {
+pub(crate) struct Services {
     worker: Service,
     mirror: Service,
     standby: Broker,
@@ -41,7 +41,12 @@ pub struct Services {
 
 impl Services {
     /// Starts all but the store, which the nodes need first.
-    pub fn start(store: Seaweed, bootstrap: &str, logins: &Logins, folder: &Path) -> Outcome<Self> {
+    pub(crate) fn start(
+        store: Seaweed,
+        bootstrap: &str,
+        logins: &Logins,
+        folder: &Path,
+    ) -> Outcome<Self> {
         let options = Options { data_dir: Some(folder.join("standby")), ..Options::default() };
         let standby = Broker::start(options.with_shards(1).with("millrace.spin.us", "0"));
         let (to, login) = (standby.bootstrap(), logins.admin_file().display().to_string());
@@ -63,7 +68,7 @@ impl Services {
     }
 
     /// Fails if one of them has given up.
-    pub fn check_running(&mut self) -> Outcome<()> {
+    pub(crate) fn check_running(&mut self) -> Outcome<()> {
         if !self.standby.is_running() {
             return Err(format!("the standby has ended:\n{}", tail(&self.standby.log())).into());
         }
@@ -71,43 +76,43 @@ impl Services {
     }
 
     /// Suspends the object store for a while.
-    pub fn pause_store(&self, length: Duration) {
+    pub(crate) fn pause_store(&self, length: Duration) {
         self.store.signal(Signal::Stop);
         thread::sleep(length);
         self.store.signal(Signal::Continue);
     }
 
     /// Kills the standby, and starts it again after a while.
-    pub fn restart_standby(&mut self, length: Duration) {
+    pub(crate) fn restart_standby(&mut self, length: Duration) {
         self.standby.kill();
         thread::sleep(length);
         self.standby.restart();
     }
 
     /// The same for the mirror.
-    pub fn restart_mirror(&mut self, length: Duration) -> Outcome<()> {
+    pub(crate) fn restart_mirror(&mut self, length: Duration) -> Outcome<()> {
         self.mirror.restart(length)
     }
 
     /// Kills the Streams worker, and starts it again at once.
-    pub fn restart_worker(&mut self) -> Outcome<()> {
+    pub(crate) fn restart_worker(&mut self) -> Outcome<()> {
         self.worker.restart(Duration::ZERO)
     }
 
     /// Kills the mirror for good.
-    pub fn kill_mirror(&mut self) {
+    pub(crate) fn kill_mirror(&mut self) {
         self.mirror.process.kill();
     }
 
     /// Runs `millrace mirror verify`, which gives the mirror the time `wait` to catch up.
-    pub fn verify_standby(&self, wait: &str) -> Outcome<String> {
+    pub(crate) fn verify_standby(&self, wait: &str) -> Outcome<String> {
         let mut verify = logins::bounded_millrace();
         verify.args(["mirror", "verify", "--wait", wait]).args(&self.sides);
         logins::output_of(verify, "")
     }
 
     /// Completes the logs of the worker and the mirror.
-    pub fn write_logs(&self) -> Outcome<()> {
+    pub(crate) fn write_logs(&self) -> Outcome<()> {
         self.worker.write_log().and_then(|()| self.mirror.write_log())
     }
 }

@@ -76,7 +76,7 @@ const TOPICS: [(&str, i32, &str); 8] = [
 ];
 
 /// Starts everything, with its files in `folder`.
-pub fn start(folder: TempDir, jars: &Path, seed: u64) -> Outcome<Soak> {
+pub(crate) fn start(folder: TempDir, jars: &Path, seed: u64) -> Outcome<Soak> {
     let mut nodes = Nodes::configure(folder.path(), PeerProtocol::SaslSsl, &SETTINGS)?;
     let logins = Logins::secure(&mut nodes, folder.path())?;
     let store = Seaweed::start_on(ROUTER);

@@ -22,7 +22,7 @@ use crate::job::Job;
 ///
 /// # Errors
 /// kcat fails, or prints what its format string does not say.
-pub fn share(job: &Job, dump: &Path) -> Outcome<()> {
+pub(crate) fn share(job: &Job, dump: &Path) -> Outcome<()> {
     let membership = job.membership()?;
     let mut command = kcat(job);
     // Each record is printed at once.

@@ -85,8 +85,7 @@ const AREAS: [Area; 28] = [
 
 /// What the broker at that address answers to all calls whose names begin so, in order. Whole areas
 /// run, as a call may need what comes before it. Without an address the script is rehearsed.
-#[must_use]
-pub fn answers(address: Option<SocketAddr>, only: &str) -> Vec<Answer> {
+pub(crate) fn answers(address: Option<SocketAddr>, only: &str) -> Vec<Answer> {
     let mut session = Session::new(address);
     for (area, run) in AREAS {
         let beginning = format!("{area}/");

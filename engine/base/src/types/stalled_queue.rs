@@ -1,0 +1,20 @@
+//! A share group that waits for an operator in one partition.
+
+/// Delivery has stopped, or stops once the group reaches its lock limit.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct StalledQueue {
+    /// The share group's ID.
+    pub group: String,
+    /// The topic's name and the partition's index.
+    pub partition: (String, i32),
+    /// What is wrong, and what to do.
+    pub cause: String,
+}
+
+impl StalledQueue {
+    /// A stall with these fields.
+    #[must_use]
+    pub fn new(group: String, partition: (String, i32), cause: String) -> Self {
+        Self { group, partition, cause }
+    }
+}
