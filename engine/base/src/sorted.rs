@@ -24,6 +24,7 @@ impl<K, V> Default for Sorted<K, V> {
 
 impl<K: Ord + Clone, V: Clone> Sorted<K, V> {
     /// Number of entries.
+    #[expect(clippy::len_without_is_empty, reason = "nothing asks")]
     pub fn len(&self) -> usize {
         self.length
     }

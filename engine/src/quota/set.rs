@@ -41,7 +41,7 @@ impl Quotas {
     }
 
     /// Whether there is no quota at all.
-    pub(crate) fn is_empty(&self) -> bool {
+    pub fn is_empty(&self) -> bool {
         self.entries.is_empty()
     }
 

@@ -134,8 +134,7 @@ impl Queue {
     }
 
     async fn describe(self, shard: Shard<FakeEnv>) {
-        let mut request = DescribeOffsets::default();
-        request.group = GROUP.to_owned();
+        let request = DescribeOffsets { group: GROUP.to_owned(), ..DescribeOffsets::default() };
         if let Ok(positions) = shard.ask_group(GROUP, request).await {
             self.ledger.borrow_mut().starts = positions.iter().map(|it| it.start()).collect();
         }

@@ -277,6 +277,7 @@ impl BrokerConfig {
         u64::try_from(Reader(&self.settings).integer("millrace.set.aside.max.bytes")).ok()
     }
 
+    #[doc(hidden)]
     pub fn metadata_limits(&self) -> super::MetadataLimits {
         super::metadata_limits::read(&Reader(&self.settings))
     }

@@ -61,6 +61,7 @@ impl MetricsSubscription {
         "client_source_port",
     ];
 
+    /// The subscription that these stored settings describe.
     pub fn parse(settings: &Overrides) -> Result<Self, ConfigError> {
         let mut interval_ms = Self::DEFAULT_INTERVAL_MS;
         for (name, text) in settings {

@@ -170,6 +170,7 @@ impl ClusterConfig {
         self.controller_address(&self.listeners).is_some()
     }
 
+    /// The ID and the address of each voter.
     pub fn parse_voters(&self) -> Result<Vec<(NodeId, HostAndPort)>, ConfigError> {
         let mut voters = Vec::new();
         for text in &self.voters {

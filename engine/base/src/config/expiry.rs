@@ -5,16 +5,23 @@ use super::{BrokerConfig, Overrides};
 /// One such setting. The order is part of the peer protocol.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Expiry {
+    /// `retention.ms`
     RetentionMs,
+    /// `retention.bytes`
     RetentionBytes,
     /// 0 if the cleanup policy has `delete`.
     Deletion,
     /// 0 if the cleanup policy has `compact`.
     Compaction,
+    /// `delete.retention.ms`
     Tombstones,
+    /// `min.compaction.lag.ms`
     CompactionLag,
+    /// `producer.id.expiration.ms`
     ProducerIds,
+    /// `offsets.retention.minutes`
     Offsets,
+    /// `transactional.id.expiration.ms`
     TransactionalIds,
 }
 
@@ -25,6 +32,7 @@ pub const NEVER: i64 = i64::MAX;
 pub type ExpiryDefaults = [i64; Expiry::ALL.len()];
 
 impl Expiry {
+    /// All of them, in that order.
     pub const ALL: [Self; 9] = [
         Self::RetentionMs,
         Self::RetentionBytes,

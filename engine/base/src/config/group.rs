@@ -74,6 +74,7 @@ pub struct GroupValues<'a> {
 }
 
 impl<'a> GroupValues<'a> {
+    /// A group's own settings, over the broker's defaults.
     pub fn new(broker: &'a BrokerConfig, overrides: &'a Overrides) -> Self {
         Self { broker, overrides }
     }
@@ -108,6 +109,7 @@ impl<'a> GroupValues<'a> {
         self.value(name).map(|value| value.to_string()).unwrap_or_default()
     }
 
+    /// The built-in default of the numeric setting `name`.
     pub fn default_number(name: &str) -> i32 {
         let definition = definition_of(name).or_else(|| broker_definition(name));
         definition.and_then(|it| it.default?.parse().ok()).expect("a numeric setting is read")

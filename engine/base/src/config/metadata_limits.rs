@@ -7,11 +7,17 @@ use crate::limits::{ACL_AVERAGE_BYTES, ACL_TOTAL_BYTES_MAX};
 /// The limits in one node's settings.
 #[derive(Clone, Copy, Debug)]
 pub struct MetadataLimits {
+    /// The most partitions.
     pub partitions: usize,
+    /// The most ACLs.
     pub acls: usize,
+    /// The size of all ACLs.
     pub acl_bytes: usize,
+    /// The most SCRAM credentials.
     pub scram_credentials: usize,
+    /// The most groups with settings of their own.
     pub group_settings: usize,
+    /// The most quotas.
     pub quotas: usize,
 }
 

@@ -66,53 +66,57 @@ mod topic_table;
 mod transactions;
 mod zookeeper;
 
-pub use accepted_table::ACCEPTED_DEFINITIONS;
-pub use alter::apply_to_subscription;
-pub use alter::{Change, Operation, Scope, apply};
-pub use broker::{BrokerConfig, Explained, JournalConfig};
-pub use broker_table::BROKER_DEFINITIONS;
-pub use client_metrics::MetricsSubscription;
-pub use cluster::{ClusterConfig, address_text};
-pub use connection_moves::ConnectionMoves;
-pub use connections::ConnectionLimits;
-pub use cpu_list::CpuList;
-pub use definition::{Definition, Rule, Synonym, Usage, Value, ValueType};
-pub use describe::{Entry, EntrySource, EntrySynonym};
-pub use dynamic::{Update, ignored_change, update_of};
-pub use dynamic_layer::DynamicSettings;
-pub(crate) use environment::environment_name;
-pub use error::ConfigError;
-pub use expiry::{Expiry, ExpiryDefaults, ExpiryFloor, NEVER};
-pub use founding::{Founding, Mode};
-pub use group::GroupSettings;
-pub use group::GroupValues;
-pub use group_table::GROUP_DEFINITIONS;
-pub use groups::{Assignor, ConsumerGroupConfig, CoordinatorConfig, GroupConfig, Migration};
-pub use ignored::check_setting_name;
-pub use listener::{Listener, SecurityProtocol};
-pub use lookup::broker_definition;
-pub use member::MemberConfig;
-pub use metadata_limits::MetadataLimits;
-pub use metrics::MetricsConfig;
-pub use nearest::nearest;
-pub use node_states::{DECOMMISSIONED_BROKERS, DRAINED_BROKERS, NodeStates, REMOVED_VOTERS};
-pub use properties::{Property, parse as parse_properties};
-pub use quotas::QuotaConfig;
-pub use registry::REGISTRY_LISTENER;
-pub use restrictions::{RESTRICTIONS, Restriction};
-pub use security::{AuthorizerConfig, LAG_USER, METRICS_LISTENER, SecurityConfig};
-pub use share::{OffsetReset, ShareSettings};
-pub use socket_buffers::SocketBuffers;
-pub use source::{Flag, Origin, Sources};
-pub use state_limits::StateLimits;
-pub use tier::{Limits, TierSettings};
-pub use tier::{TIER_RESTORE, TierConfig, TierLocation};
-pub use tier_request::{TierAction, TierRequest};
-pub use topic::{
-    CleanupPolicy, CompressionType, Overrides, TimestampType, TopicConfig, topic_definition,
+pub(crate) use self::environment::environment_name;
+#[doc(hidden)]
+pub use self::{
+    accepted_table::ACCEPTED_DEFINITIONS,
+    alter::{Change, Operation, Scope, apply, apply_to_subscription},
+    broker::{Explained, JournalConfig},
+    broker_table::BROKER_DEFINITIONS,
+    client_metrics::MetricsSubscription,
+    cluster::{ClusterConfig, address_text},
+    connection_moves::ConnectionMoves,
+    connections::ConnectionLimits,
+    cpu_list::CpuList,
+    definition::{Definition, Rule, Synonym, Usage, Value, ValueType},
+    describe::{Entry, EntrySource, EntrySynonym},
+    dynamic::{Update, ignored_change, update_of},
+    dynamic_layer::DynamicSettings,
+    expiry::{Expiry, ExpiryDefaults, ExpiryFloor, NEVER},
+    founding::{Founding, Mode},
+    group::{GroupSettings, GroupValues},
+    group_table::GROUP_DEFINITIONS,
+    groups::{Assignor, ConsumerGroupConfig, CoordinatorConfig, GroupConfig, Migration},
+    ignored::check_setting_name,
+    listener::{Listener, SecurityProtocol},
+    lookup::broker_definition,
+    member::MemberConfig,
+    metadata_limits::MetadataLimits,
+    metrics::MetricsConfig,
+    nearest::nearest,
+    node_states::{DECOMMISSIONED_BROKERS, DRAINED_BROKERS, NodeStates, REMOVED_VOTERS},
+    properties::{Property, parse as parse_properties},
+    quotas::QuotaConfig,
+    registry::REGISTRY_LISTENER,
+    restrictions::{RESTRICTIONS, Restriction},
+    security::{AuthorizerConfig, LAG_USER, METRICS_LISTENER, SecurityConfig},
+    share::{OffsetReset, ShareSettings},
+    socket_buffers::SocketBuffers,
+    source::Origin,
+    state_limits::StateLimits,
+    tier::{Limits, TIER_RESTORE, TierConfig, TierLocation, TierSettings},
+    tier_request::{TierAction, TierRequest},
+    topic::{
+        CleanupPolicy, CompressionType, Overrides, TimestampType, TopicConfig, topic_definition,
+    },
+    topic_table::TOPIC_DEFINITIONS,
+    transactions::TransactionConfig,
 };
-pub use topic_table::TOPIC_DEFINITIONS;
-pub use transactions::TransactionConfig;
+pub use self::{
+    broker::BrokerConfig,
+    error::ConfigError,
+    source::{Flag, Sources},
+};
 
 #[cfg(test)]
 mod tests;

@@ -39,6 +39,7 @@ impl BrokerConfig {
         split_list(text).iter().any(|entry| names(entry, directory))
     }
 
+    #[doc(hidden)]
     pub fn has_restriction(&self, restriction: Restriction) -> bool {
         match restriction {
             Restriction::Cordoned => self.log_dirs.iter().all(|it| self.is_cordoned(it)),

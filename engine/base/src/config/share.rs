@@ -48,6 +48,7 @@ impl Default for ShareSettings {
 }
 
 impl ShareSettings {
+    /// The settings of the group with these values.
     pub fn of(values: GroupValues<'_>) -> Self {
         let count = |name| usize::try_from(values.number(name)).unwrap_or(0);
         let is_on = |name| values.text(name) == "true";

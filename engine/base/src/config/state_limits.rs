@@ -11,7 +11,9 @@ use crate::limits::{
 /// The limits of one shard.
 #[derive(Clone, Copy, Debug)]
 pub struct StateLimits {
+    /// The memory for the members of groups.
     pub group_members_bytes: usize,
+    /// The memory for their committed offsets.
     pub group_offsets_bytes: usize,
     /// For each log directory.
     pub producer_state_bytes: usize,

@@ -62,7 +62,9 @@ pub struct TierConfig {
     pub read_bytes: usize,
     /// `millrace.tier.upload.ms`. `None` uploads only rolled segments.
     pub upload_ms: Option<u64>,
+    /// The limit on uploads.
     pub copy_bytes_per_second: u64,
+    /// The limit on downloads.
     pub fetch_bytes_per_second: u64,
 }
 
@@ -149,17 +151,22 @@ fn location(url: &str) -> Option<TierLocation> {
 /// A limit by age and one by size. `None` is no limit.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Limits {
+    /// The limit on age.
     pub ms: Option<u64>,
+    /// The limit on size.
     pub bytes: Option<u64>,
 }
 
 /// The tiering settings of one topic, with Kafka's special values resolved.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TierSettings {
+    /// How long records are kept at all.
     pub retention: Limits,
+    /// How long they stay on the local disk.
     pub local_retention: Limits,
     /// A rolled segment is uploaded once it has reached either of these.
     pub copy_lag: Limits,
+    /// Whether uploads are turned off.
     pub is_copy_disabled: bool,
 }
 

@@ -556,6 +556,7 @@ impl IoRange {
 
     /// Length in bytes.
     #[must_use]
+    #[expect(clippy::len_without_is_empty, reason = "nothing asks")]
     pub fn len(&self) -> usize {
         self.length
     }

@@ -70,11 +70,14 @@ use std::{
     time::Duration,
 };
 
+#[doc(hidden)]
+pub use self::{
+    free_memory::total_memory_bytes,
+    priority::set_nice,
+    race::race,
+    sys::{allowed_cpus, keep_on},
+};
 use buf::{IoRange, Slice};
-pub use free_memory::total_memory_bytes;
-pub use priority::set_nice;
-pub use race::race;
-pub use sys::{allowed_cpus, keep_on};
 
 /// Time. Wall time stamps records and decides retention; everything else uses monotonic time.
 pub trait Clock {

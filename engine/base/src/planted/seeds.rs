@@ -2,6 +2,7 @@
 //! number, `MILLRACE_LOG_SEED` the first one.
 
 #![expect(clippy::disallowed_methods, reason = "a seed that fails is told apart from the run")]
+#![allow(clippy::print_stderr, reason = "only tests run this")]
 
 use std::{
     cell::Cell,

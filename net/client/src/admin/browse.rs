@@ -25,6 +25,7 @@ const FETCH_VERSION_CAP: i16 = 12;
 
 /// The result of one fetch.
 pub enum Fetch {
+    /// The batches that the broker has returned.
     Batches(Box<Fetched>),
     /// The offset has been deleted, and the log now starts here.
     StartsAt(i64),

@@ -121,6 +121,7 @@ impl Admin {
         Self::connect_through(Links::secured(config, security))
     }
 
+    #[doc(hidden)]
     pub fn connect_through(mut links: Links) -> Result<Self> {
         let deadline = links.deadline();
         links.refresh(Some(&[]), false, deadline)?;

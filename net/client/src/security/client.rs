@@ -104,6 +104,7 @@ impl ClientSecurity {
         self.sasl.as_ref().map(|credentials| credentials.exchange()).transpose()
     }
 
+    #[doc(hidden)]
     pub fn tls_context(&self) -> Option<Arc<tls::Context>> {
         self.tls.clone()
     }

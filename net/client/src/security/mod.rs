@@ -48,6 +48,7 @@ pub use self::{
 /// The error is one line for a person.
 pub type Result<T, E = String> = std::result::Result<T, E>;
 
+#[doc(hidden)]
 pub fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -20,6 +20,7 @@ impl<N: AsRef<str>, V: AsRef<str>> FromIterator<(N, V)> for Settings {
 }
 
 impl Settings {
+    /// Sets `name`, without the spaces around `value`.
     pub fn set(&mut self, name: &str, value: &str) {
         self.0.insert(name.to_owned(), value.trim().to_owned().into());
     }
@@ -35,14 +36,17 @@ impl Settings {
         self.0.contains_key(name)
     }
 
+    /// Whether `name` is `word`, in any case.
     pub fn is(&self, name: &str, word: &str) -> bool {
         self.get(name).is_some_and(|value| value.eq_ignore_ascii_case(word))
     }
 
+    /// The value of `name`, or an error that names it.
     pub fn required(&self, name: &str) -> Result<&str> {
         self.get(name).ok_or_else(|| format!("{name} is not set"))
     }
 
+    /// The items of a value that commas separate.
     pub fn list(&self, name: &str) -> Vec<&str> {
         let items = self.get(name).unwrap_or_default().split(',');
         items.map(str::trim).filter(|item| !item.is_empty()).collect()
