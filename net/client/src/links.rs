@@ -11,6 +11,7 @@ use std::{
 
 use super::{
     cluster::{Broker, Cluster},
+    codes::checked,
     config::ClientConfig,
     diagnosis::with_quorum_state,
     error::{ClientError, Kind, Result},
@@ -19,7 +20,7 @@ use super::{
     security::ClientSecurity,
 };
 use crate::wire::{
-    ApiKey, ErrorCode, Request,
+    ApiKey, Request,
     typed::{
         StrBytes,
         metadata::{MetadataRequest, MetadataRequestTopic},
@@ -342,10 +343,7 @@ impl Links {
     ) -> Result<()> {
         let request = metadata_request(topics, create);
         let response = self.first_answer(&request, deadline)?;
-        let code = ErrorCode::from_i16(response.error_code);
-        if !code.is_none() {
-            return Err(ClientError::refused(code, None).during("metadata"));
-        }
+        checked(response.error_code, None).map_err(|error| error.during("metadata"))?;
         let newer = Cluster::of(response, Instant::now());
         if topics.is_none() {
             self.cluster.topics.retain(|name, _| newer.topics.contains_key(name));

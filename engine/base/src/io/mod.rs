@@ -125,10 +125,6 @@ pub trait Spawn {
     fn spawn_unboxed(&self, task: impl Future<Output = ()> + 'static) {
         self.spawn(task);
     }
-    /// As [`Spawn::spawn_unboxed`], with the shares of [`Spawn::spawn_background`].
-    fn spawn_background_unboxed(&self, task: impl Future<Output = ()> + 'static) {
-        self.spawn_background(task);
-    }
     /// A counter of the nanoseconds in which this shard had work. Without one, it is never full.
     fn busy_ns(&self) -> u64 {
         0

@@ -8,11 +8,3 @@ pub struct ElectionWait {
     /// The verdict for an operator: "waiting for broker 3 to come back, because ...".
     pub text: String,
 }
-
-impl ElectionWait {
-    /// A wait for these brokers.
-    #[must_use]
-    pub fn new(brokers: Vec<i32>, text: String) -> Self {
-        Self { brokers, text }
-    }
-}

@@ -12,12 +12,6 @@ pub struct SetAsideUsage {
 }
 
 impl SetAsideUsage {
-    /// A usage with these numbers.
-    #[must_use]
-    pub fn new(entries: u64, bytes: u64, max_bytes: u64) -> Self {
-        Self { entries, bytes, max_bytes }
-    }
-
     /// Whether they exceed the budget, which makes `cluster health` fail.
     #[must_use]
     pub fn is_over_budget(self) -> bool {

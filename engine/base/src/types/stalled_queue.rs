@@ -10,11 +10,3 @@ pub struct StalledQueue {
     /// What is wrong, and what to do.
     pub cause: String,
 }
-
-impl StalledQueue {
-    /// A stall with these fields.
-    #[must_use]
-    pub fn new(group: String, partition: (String, i32), cause: String) -> Self {
-        Self { group, partition, cause }
-    }
-}

@@ -70,7 +70,11 @@ impl<E: Env> Deliveries<E> {
         let stalled = |key @ (id, group): &Key| {
             let cause = self.get(key)?.stall()?;
             let topic = self.context.image().topic_by_id(id.topic)?.name.to_string();
-            Some(StalledQueue::new(group.to_string(), (topic, id.partition.0), cause))
+            Some(StalledQueue {
+                group: group.to_string(),
+                partition: (topic, id.partition.0),
+                cause,
+            })
         };
         self.troubled.borrow().iter().filter_map(stalled).collect()
     }

@@ -101,7 +101,7 @@ impl Admin {
         let mut group = DescribeShareGroupOffsetsRequestGroup::default();
         (group.group_id, group.topics) = (id.into(), None);
         let mut request = DescribeShareGroupOffsetsRequest::default();
-        (request.groups, request.unknown_tagged_fields) = (vec![group], queues::asking());
+        (request.groups, request.unknown_tagged_fields) = (vec![group], queues::TAG.empty());
         let topics = self.at_coordinator(id, |links, node_id, deadline| {
             let response = links.call_node(node_id, &request, deadline)?;
             let group = response.groups.into_iter().next().ok_or_else(|| missing("the group"))?;

@@ -130,7 +130,7 @@ impl Admin {
         is_wanted: impl Fn(i32) -> bool,
     ) -> Result<Vec<(i32, Option<u64>)>> {
         let mut request = ListGroupsRequest::default();
-        request.unknown_tagged_fields = list_version::encode(None);
+        request.unknown_tagged_fields = list_version::TAG.empty();
         // A broker that ignores the tag then sends no groups either.
         request.states_filter = vec![DEAD.into()];
         let cluster = self.metadata(Some(&[]))?;
@@ -304,7 +304,7 @@ fn listed_at(links: &mut Links, node_id: i32, deadline: Instant) -> Result<Part<
     let request = |version: i16| {
         let mut request = ListGroupsRequest::default();
         if version >= TAGS_SINCE {
-            request.unknown_tagged_fields = coverage::asking();
+            request.unknown_tagged_fields = coverage::TAG.empty();
         }
         request
     };

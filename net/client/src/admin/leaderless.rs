@@ -56,7 +56,7 @@ impl Admin {
 
     fn read_leaderless(&mut self, names: &[&str], found: &mut LeaderlessPartitions) -> Result<()> {
         let mut request = DescribeTopicPartitionsRequest::default();
-        request.unknown_tagged_fields = election_wait::asking();
+        request.unknown_tagged_fields = election_wait::TAG.empty();
         for name in names {
             let mut topic = TopicRequest::default();
             topic.name = (*name).into();

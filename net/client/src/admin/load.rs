@@ -1,11 +1,11 @@
 //! The load of a broker's shards.
 
-use super::{Admin, checked};
+use super::Admin;
 use crate::{
     error::Result,
     wire::{
         load::{self, ShardLoad},
-        typed::describe_log_dirs::{DescribeLogDirsRequest, DescribeLogDirsResult},
+        typed::describe_log_dirs::DescribeLogDirsResult,
     },
 };
 
@@ -16,14 +16,7 @@ impl Admin {
     /// # Errors
     /// As [`Admin::set_aside_usage`].
     pub fn shard_loads(&mut self, node_id: i32) -> Result<Vec<ShardLoad>> {
-        let mut request = DescribeLogDirsRequest::default();
-        request.topics = Some(Vec::new());
-        request.unknown_tagged_fields = load::asking();
-        self.call(|links, deadline| {
-            let response = links.call_node(node_id, &request, deadline)?;
-            checked(response.error_code, None)?;
-            Ok(response.results.iter().filter_map(shard_of).collect())
-        })
+        Ok(self.ask_with(load::TAG, node_id)?.results.iter().filter_map(shard_of).collect())
     }
 }
 

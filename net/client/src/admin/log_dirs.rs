@@ -8,15 +8,17 @@ use super::{Admin, Resource, checked, missing, records::leader_of};
 use crate::{
     error::{ClientError, Result},
     wire::{
-        clocks, limit_use, log_faults, queues, set_aside, slow_disks, tier_status,
+        clocks, limit_use, log_faults, queues, set_aside, slow_disks,
+        tag::Tag,
+        tier_status,
         typed::{
             alter_replica_log_dirs::{
                 AlterReplicaLogDirsRequest,
                 request::{AlterReplicaLogDir, AlterReplicaLogDirTopic},
             },
             describe_log_dirs::{
-                DescribeLogDirsPartition, DescribeLogDirsRequest, DescribeLogDirsResult,
-                DescribeLogDirsTopic,
+                DescribeLogDirsPartition, DescribeLogDirsRequest, DescribeLogDirsResponse,
+                DescribeLogDirsResult, DescribeLogDirsTopic,
             },
         },
     },
@@ -96,18 +98,12 @@ impl Admin {
     /// # Errors
     /// As [`Admin::log_dirs`], and `Invalid` for a broker that is too old for tagged fields.
     pub fn set_aside_usage(&mut self, node_id: i32) -> Result<Vec<(String, SetAsideUsage)>> {
-        let mut request = DescribeLogDirsRequest::default();
-        request.topics = Some(Vec::new());
-        request.unknown_tagged_fields = set_aside::encode(&[]);
         let usage = |it: DescribeLogDirsResult| {
             let [entries, bytes, max_bytes] = set_aside::decode(&it.unknown_tagged_fields)?;
-            Some((it.log_dir.into_string(), SetAsideUsage::new(entries, bytes, max_bytes)))
+            Some((it.log_dir.into_string(), SetAsideUsage { entries, bytes, max_bytes }))
         };
-        self.call(|links, deadline| {
-            let response = links.call_node(node_id, &request, deadline)?;
-            checked(response.error_code, None)?;
-            Ok(response.results.into_iter().filter_map(usage).collect())
-        })
+        let response = self.ask_with(set_aside::TAG, node_id)?;
+        Ok(response.results.into_iter().filter_map(usage).collect())
     }
 
     /// The log directories of the broker `node_id` whose commits take many times as long as those
@@ -116,15 +112,9 @@ impl Admin {
     /// # Errors
     /// As [`Admin::set_aside_usage`].
     pub fn slow_log_dirs(&mut self, node_id: i32) -> Result<Vec<String>> {
-        let mut request = DescribeLogDirsRequest::default();
-        (request.topics, request.unknown_tagged_fields) = (Some(Vec::new()), slow_disks::encode());
-        self.call(|links, deadline| {
-            let response = links.call_node(node_id, &request, deadline)?;
-            checked(response.error_code, None)?;
-            let results = response.results.into_iter();
-            let slow = results.filter(|it| slow_disks::is_set(&it.unknown_tagged_fields));
-            Ok(slow.map(|it| it.log_dir.into_string()).collect())
-        })
+        let results = self.ask_with(slow_disks::TAG, node_id)?.results.into_iter();
+        let slow = results.filter(|it| slow_disks::TAG.is_in(&it.unknown_tagged_fields));
+        Ok(slow.map(|it| it.log_dir.into_string()).collect())
     }
 
     /// What the broker `node_id` knows about its bucket. It is `None` for Kafka, and for Millrace
@@ -133,14 +123,8 @@ impl Admin {
     /// # Errors
     /// As [`Admin::set_aside_usage`].
     pub fn tier_status(&mut self, node_id: i32) -> Result<Option<TierStatus>> {
-        let mut request = DescribeLogDirsRequest::default();
-        request.topics = Some(Vec::new());
-        request.unknown_tagged_fields = tier_status::encode(None);
-        self.call(|links, deadline| {
-            let response = links.call_node(node_id, &request, deadline)?;
-            checked(response.error_code, None)?;
-            Ok(tier_status::decode(&response.unknown_tagged_fields))
-        })
+        let response = self.ask_with(tier_status::TAG, node_id)?;
+        Ok(tier_status::decode(&response.unknown_tagged_fields))
     }
 
     /// The IDs of the nodes whose system clocks differ from the time that the broker `node_id`
@@ -149,13 +133,8 @@ impl Admin {
     /// # Errors
     /// As [`Admin::set_aside_usage`].
     pub fn clock_differences(&mut self, node_id: i32) -> Result<Vec<(i32, i64)>> {
-        let mut request = DescribeLogDirsRequest::default();
-        (request.topics, request.unknown_tagged_fields) = (Some(Vec::new()), clocks::encode(&[]));
-        self.call(|links, deadline| {
-            let response = links.call_node(node_id, &request, deadline)?;
-            checked(response.error_code, None)?;
-            Ok(clocks::decode(&response.unknown_tagged_fields))
-        })
+        let response = self.ask_with(clocks::TAG, node_id)?;
+        Ok(clocks::decode(&response.unknown_tagged_fields))
     }
 
     /// How much the broker `node_id` uses of each limit that growth can reach. Kafka, and Millrace
@@ -164,14 +143,8 @@ impl Admin {
     /// # Errors
     /// As [`Admin::set_aside_usage`].
     pub fn limit_use(&mut self, node_id: i32) -> Result<Vec<LimitUse>> {
-        let mut request = DescribeLogDirsRequest::default();
-        request.topics = Some(Vec::new());
-        request.unknown_tagged_fields = limit_use::encode(&[]);
-        self.call(|links, deadline| {
-            let response = links.call_node(node_id, &request, deadline)?;
-            checked(response.error_code, None)?;
-            Ok(limit_use::decode(&response.unknown_tagged_fields))
-        })
+        let response = self.ask_with(limit_use::TAG, node_id)?;
+        Ok(limit_use::decode(&response.unknown_tagged_fields))
     }
 
     /// Up to 20 partitions of the broker `node_id` in which a share group waits for an operator.
@@ -180,13 +153,8 @@ impl Admin {
     /// # Errors
     /// As [`Admin::set_aside_usage`].
     pub fn stalled_queues(&mut self, node_id: i32) -> Result<Vec<StalledQueue>> {
-        let mut request = DescribeLogDirsRequest::default();
-        (request.topics, request.unknown_tagged_fields) = (Some(Vec::new()), queues::asking());
-        self.call(|links, deadline| {
-            let response = links.call_node(node_id, &request, deadline)?;
-            checked(response.error_code, None)?;
-            Ok(queues::decode_stalls(&response.unknown_tagged_fields))
-        })
+        let response = self.ask_with(queues::TAG, node_id)?;
+        Ok(queues::decode_stalls(&response.unknown_tagged_fields))
     }
 
     /// The topic, partition and fault of each faulty log on the broker `node_id`. Kafka, and
@@ -195,20 +163,25 @@ impl Admin {
     /// # Errors
     /// As [`Admin::set_aside_usage`].
     pub fn faulty_logs(&mut self, node_id: i32) -> Result<Vec<(String, i32, LogFault)>> {
+        let response = self.ask_with(log_faults::TAG, node_id)?;
+        let mut found = Vec::new();
+        for topic in response.results.iter().flat_map(|it| &it.topics) {
+            found.extend(topic.partitions.iter().filter_map(|it| {
+                let fault = log_faults::decode(&it.unknown_tagged_fields)?;
+                Some((topic.name.as_str().to_owned(), it.partition_index, fault))
+            }));
+        }
+        Ok(found)
+    }
+
+    /// Asks the broker `node_id` for one of Millrace's tagged fields, and for no topic.
+    pub(super) fn ask_with(&mut self, tag: Tag, node_id: i32) -> Result<DescribeLogDirsResponse> {
         let mut request = DescribeLogDirsRequest::default();
         request.topics = Some(Vec::new());
-        request.unknown_tagged_fields = log_faults::encode(None);
+        request.unknown_tagged_fields = tag.empty();
         self.call(|links, deadline| {
             let response = links.call_node(node_id, &request, deadline)?;
-            checked(response.error_code, None)?;
-            let mut found = Vec::new();
-            for topic in response.results.iter().flat_map(|it| &it.topics) {
-                found.extend(topic.partitions.iter().filter_map(|it| {
-                    let fault = log_faults::decode(&it.unknown_tagged_fields)?;
-                    Some((topic.name.as_str().to_owned(), it.partition_index, fault))
-                }));
-            }
-            Ok(found)
+            checked(response.error_code, None).map(|()| response)
         })
     }
 

@@ -254,7 +254,7 @@ fn transactions_at(
     deadline: Instant,
 ) -> Result<Part<TransactionListing>> {
     let mut request = ListTransactionsRequest::default();
-    request.unknown_tagged_fields = coverage::asking();
+    request.unknown_tagged_fields = coverage::TAG.empty();
     request.state_filters = filter.states.iter().map(|it| it.as_str().into()).collect();
     request.producer_id_filters.clone_from(&filter.producer_ids);
     request.duration_filter = filter.min_duration_ms.unwrap_or(-1).max(-1);

@@ -4,19 +4,17 @@ use std::{collections::BTreeMap, sync::Arc, time::Instant};
 
 use super::subscription::Partitions;
 use crate::{
+    codes::checked,
     error::{ClientError, Result},
     links::Links,
-    wire::{
-        ErrorCode,
-        typed::{
-            StrBytes,
-            offset_commit::{
-                OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic,
-            },
-            offset_fetch::{
-                OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchRequestTopic,
-                OffsetFetchRequestTopics, OffsetFetchResponse,
-            },
+    wire::typed::{
+        StrBytes,
+        offset_commit::{
+            OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic,
+        },
+        offset_fetch::{
+            OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchRequestTopic,
+            OffsetFetchRequestTopics, OffsetFetchResponse,
         },
     },
 };
@@ -124,17 +122,12 @@ pub(crate) fn commit(
     for topic in &response.topics {
         let name: Arc<str> = topic.name.as_str().into();
         for partition in &topic.partitions {
-            if let Err(error) = refusal(partition.error_code) {
+            if let Err(error) = checked(partition.error_code, None) {
                 refused.insert((name.clone(), partition.partition_index), error);
             }
         }
     }
     Ok(refused)
-}
-
-fn refusal(code: i16) -> Result<()> {
-    let code = ErrorCode::from_i16(code);
-    if code.is_none() { Ok(()) } else { Err(ClientError::refused(code, None)) }
 }
 
 fn committed_topics(offsets: &Offsets) -> Vec<OffsetCommitRequestTopic> {
@@ -227,23 +220,23 @@ pub(crate) fn by_topic(partitions: &Partitions) -> Vec<(StrBytes, Vec<i32>)> {
 }
 
 fn fetched(response: OffsetFetchResponse) -> Result<Offsets> {
-    refusal(response.error_code)?;
+    checked(response.error_code, None)?;
     let mut offsets = Offsets::new();
     // Each version fills one of the two.
     for topic in response.topics {
         let name: Arc<str> = topic.name.as_str().into();
         for it in topic.partitions {
-            refusal(it.error_code)?;
+            checked(it.error_code, None)?;
             let committed = committed(it.committed_offset, it.committed_leader_epoch, it.metadata);
             offsets.extend(committed.map(|found| ((name.clone(), it.partition_index), found)));
         }
     }
     for group in response.groups {
-        refusal(group.error_code)?;
+        checked(group.error_code, None)?;
         for topic in group.topics {
             let name: Arc<str> = topic.name.as_str().into();
             for it in topic.partitions {
-                refusal(it.error_code)?;
+                checked(it.error_code, None)?;
                 let committed =
                     committed(it.committed_offset, it.committed_leader_epoch, it.metadata);
                 offsets.extend(committed.map(|found| ((name.clone(), it.partition_index), found)));

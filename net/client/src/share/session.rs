@@ -175,7 +175,7 @@ impl Session {
         request.batch_size = config.max_poll_records;
         request.share_acquire_mode = config.limits_records.into();
         if config.spares_last_attempts && self.epoch == 0 {
-            request.unknown_tagged_fields = queues::asking();
+            request.unknown_tagged_fields = queues::TAG.empty();
         }
         let ids = BTreeSet::from_iter(only_in(wanted, &self.fetching).chain(self.unsent.keys()));
         let ids = Vec::from_iter(ids.into_iter().copied());

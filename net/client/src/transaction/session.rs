@@ -7,6 +7,7 @@ use std::{sync::Arc, time::Instant};
 
 use super::TransactionConfig;
 use crate::{
+    codes::checked,
     config::ClientConfig,
     error::{ClientError, Kind, Result},
     group::{Coordinator, GroupMetadata, Offsets, Partitions},
@@ -175,7 +176,7 @@ impl Session {
         (request.producer_id, request.producer_epoch) = self.producer;
         request.group_id = group_id.into();
         self.coordinator.retry(&mut self.links, deadline, |links, node_id| {
-            checked(links.call_node(node_id, &request, deadline)?.error_code)
+            checked(links.call_node(node_id, &request, deadline)?.error_code, None)
         })
     }
 
@@ -189,7 +190,8 @@ impl Session {
         let cap = self.protocol.version_cap();
         let next = self.coordinator.retry(&mut self.links, deadline, |links, node_id| {
             let response = links.call_node_as(node_id, cap, |_| request.clone(), deadline)?;
-            checked(response.error_code).map(|()| (response.producer_id, response.producer_epoch))
+            checked(response.error_code, None)
+                .map(|()| (response.producer_id, response.producer_epoch))
         })?;
         if self.protocol == Protocol::V2 {
             self.producer = valid(next)?;
@@ -237,7 +239,7 @@ pub(crate) fn init_producer_id(
     (request.producer_id, request.producer_epoch) = current.unwrap_or((-1, -1));
     coordinator.retry(links, deadline, |links, node_id| {
         let response = links.call_node(node_id, &request, deadline)?;
-        checked(response.error_code)?;
+        checked(response.error_code, None)?;
         valid((response.producer_id, response.producer_epoch))
     })
 }
@@ -274,14 +276,9 @@ fn committed_topics(offsets: &Offsets) -> Vec<TxnOffsetCommitRequestTopic> {
     topics
 }
 
-fn checked(code: i16) -> Result<()> {
-    let code = ErrorCode::from_i16(code);
-    if code.is_none() { Ok(()) } else { Err(ClientError::refused(code, None)) }
-}
-
 /// Checks that a response has `expected` partitions and that none of them failed.
 fn all_succeeded(mut codes: impl Iterator<Item = i16>, expected: usize) -> Result<()> {
-    let count = codes.try_fold(0, |count, code| checked(code).map(|()| count + 1))?;
+    let count = codes.try_fold(0, |count, code| checked(code, None).map(|()| count + 1))?;
     if count == expected {
         return Ok(());
     }

@@ -2,22 +2,10 @@
 //! response it says which partitions of the coordinators' topic the list covers: their total count
 //! (4 bytes), and then one bit for each, starting with the lowest bit of the first byte.
 
-use super::typed::{TaggedField, TaggedFields};
+use super::{tag::Tag, typed::TaggedFields};
 
 /// Apart from the tags of DescribeLogDirs.
-const TAG: u32 = 0x4d70;
-
-fn field(bytes: Vec<u8>) -> TaggedFields {
-    TaggedFields::from_sorted(vec![TaggedField::new(TAG, bytes.into())]).expect("one is sorted")
-}
-
-pub(crate) fn asking() -> TaggedFields {
-    field(Vec::new())
-}
-
-pub fn is_asked(fields: &TaggedFields) -> bool {
-    fields.contains_tag(TAG)
-}
+pub const TAG: Tag = Tag(0x4d70);
 
 /// `covered` has the indexes of the listed partitions, out of `count`.
 pub fn encode(count: usize, covered: impl IntoIterator<Item = i32>) -> TaggedFields {
@@ -28,12 +16,12 @@ pub fn encode(count: usize, covered: impl IntoIterator<Item = i32>) -> TaggedFie
         }
     }
     let count = u32::try_from(count).unwrap_or(u32::MAX);
-    field(count.to_be_bytes().into_iter().chain(bits).collect())
+    TAG.with(count.to_be_bytes().into_iter().chain(bits).collect())
 }
 
 /// Whether each partition is covered. `None` for Kafka, and for Millrace before 0.8.0.
 pub(crate) fn decode(fields: &TaggedFields) -> Option<Vec<bool>> {
-    let (count, bytes) = fields.iter().find(|it| it.tag() == TAG)?.data().split_first_chunk()?;
+    let (count, bytes) = TAG.contents(fields)?.split_first_chunk()?;
     let count = usize::try_from(u32::from_be_bytes(*count)).ok()?;
     let bits = bytes.iter().flat_map(|byte| (0..8).map(move |bit| (byte >> bit) & 1 == 1));
     Some(bits.take(count).collect())
@@ -48,7 +36,7 @@ mod tests {
         let covered = Vec::from_iter((0..10).map(|index| [0, 9].contains(&index)));
         assert_eq!(decode(&encode(10, [0, 9])), Some(covered));
         assert_eq!(decode(&encode(0, [])), Some(Vec::new()));
-        assert_eq!(decode(&asking()), None);
-        assert_eq!(decode(&field(vec![0xff; 5])), Some(vec![true; 8]));
+        assert_eq!(decode(&TAG.empty()), None);
+        assert_eq!(decode(&TAG.with(vec![0xff; 5])), Some(vec![true; 8]));
     }
 }

@@ -10,9 +10,9 @@
 
 use millrace_base::types::Work;
 
-use super::typed::{TaggedField, TaggedFields};
+use super::{tag::Tag, typed::TaggedFields};
 
-const TAG: u32 = 0x4d60;
+pub const TAG: Tag = Tag(0x4d60);
 
 /// A connection and its recent work.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -77,8 +77,7 @@ impl Writer {
     }
 
     fn finish(self) -> TaggedFields {
-        TaggedFields::from_sorted(vec![TaggedField::new(TAG, self.0.into())])
-            .expect("one is sorted")
+        TAG.with(self.0)
     }
 }
 
@@ -86,7 +85,7 @@ struct Reader<'a>(&'a [u8]);
 
 impl<'a> Reader<'a> {
     fn of(fields: &'a TaggedFields) -> Option<Self> {
-        Some(Self(fields.iter().find(|it| it.tag() == TAG)?.data()))
+        TAG.contents(fields).map(Self)
     }
 
     fn number<T: TryFrom<u64>>(&mut self) -> Option<T> {
@@ -114,15 +113,6 @@ impl<'a> Reader<'a> {
             rate: self.work()?,
         })
     }
-}
-
-/// The tagged fields of a request.
-pub(crate) fn asking() -> TaggedFields {
-    Writer::default().finish()
-}
-
-pub fn is_asked(fields: &TaggedFields) -> bool {
-    fields.contains_tag(TAG)
 }
 
 /// The fields of a result. They do not hold the replicas.

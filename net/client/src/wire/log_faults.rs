@@ -5,9 +5,9 @@
 
 use millrace_base::types::LogFault;
 
-use super::typed::{TaggedField, TaggedFields};
+use super::{tag::Tag, typed::TaggedFields};
 
-const TAG: u32 = 0x4d56;
+pub const TAG: Tag = Tag(0x4d56);
 
 const FAULTS: [LogFault; 5] = [
     LogFault::Corrupt,
@@ -17,19 +17,13 @@ const FAULTS: [LogFault; 5] = [
     LogFault::CompactionStopped,
 ];
 
-/// The tagged fields of a partition, or with `None` those of a request.
-pub fn encode(fault: Option<LogFault>) -> TaggedFields {
-    let code = (0_u8..).zip(FAULTS).find(|(_, it)| Some(*it) == fault).map(|(code, _)| code);
-    let field = TaggedField::new(TAG, Vec::from_iter(code).into());
-    TaggedFields::from_sorted(vec![field]).expect("one is sorted")
-}
-
-pub fn is_asked(fields: &TaggedFields) -> bool {
-    fields.contains_tag(TAG)
+/// The tagged fields of a partition.
+pub fn encode(fault: LogFault) -> TaggedFields {
+    TAG.with((0_u8..).zip(FAULTS).filter(|(_, it)| *it == fault).map(|(code, _)| code).collect())
 }
 
 /// A fault of a later release counts as a failure.
 pub(crate) fn decode(fields: &TaggedFields) -> Option<LogFault> {
-    let code = *fields.iter().find(|it| it.tag() == TAG)?.data().first()?;
+    let code = *TAG.contents(fields)?.first()?;
     Some(FAULTS.get(usize::from(code)).copied().unwrap_or(LogFault::Failed))
 }

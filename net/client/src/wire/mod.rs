@@ -37,6 +37,7 @@ pub mod queues;
 pub mod set_aside;
 pub mod share;
 pub mod slow_disks;
+pub(crate) mod tag;
 pub mod testing;
 pub mod tier_status;
 pub mod typed;

@@ -4,30 +4,22 @@
 
 use millrace_base::types::TierStatus;
 
-use super::typed::{TaggedField, TaggedFields};
+use super::{tag::Tag, typed::TaggedFields};
 
 /// Next to the tag of set-aside records. Kafka ignores it.
-const TAG: u32 = 0x4d53;
+pub const TAG: Tag = Tag(0x4d53);
 
-/// The tagged fields of a response, or of a request for `None`.
-pub fn encode(status: Option<&TierStatus>) -> TaggedFields {
-    let mut text = String::new();
-    if let Some(status) = status {
-        text.extend(status.backup.iter().map(|id| format!("backup {id}\n")));
-        text.push_str(&format!("may_write {}\n", status.may_write));
-        let line = |(name, why): &(String, String)| format!("{name} {}\n", why.replace('\n', " "));
-        text.extend(status.problems.iter().map(line));
-    }
-    let field = TaggedField::new(TAG, text.into_bytes().into());
-    TaggedFields::from_sorted(vec![field]).expect("one is sorted")
-}
-
-pub fn is_asked(fields: &TaggedFields) -> bool {
-    fields.contains_tag(TAG)
+/// The tagged fields of a response.
+pub fn encode(status: &TierStatus) -> TaggedFields {
+    let mut text: String = status.backup.iter().map(|id| format!("backup {id}\n")).collect();
+    text.push_str(&format!("may_write {}\n", status.may_write));
+    let line = |(name, why): &(String, String)| format!("{name} {}\n", why.replace('\n', " "));
+    text.extend(status.problems.iter().map(line));
+    TAG.with(text.into())
 }
 
 pub(crate) fn decode(fields: &TaggedFields) -> Option<TierStatus> {
-    let text = String::from_utf8_lossy(fields.iter().find(|it| it.tag() == TAG)?.data());
+    let text = String::from_utf8_lossy(TAG.contents(fields)?);
     let mut status = TierStatus::default();
     for (name, value) in text.lines().filter_map(|line| line.split_once(' ')) {
         match name {

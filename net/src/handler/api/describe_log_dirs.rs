@@ -38,10 +38,10 @@ pub(in crate::handler) async fn describe_log_dirs(
     _version: i16,
     request: DescribeLogDirsRequest,
 ) -> DescribeLogDirsResponse {
-    if log_faults::is_asked(&request.unknown_tagged_fields) {
+    if log_faults::TAG.is_in(&request.unknown_tagged_fields) {
         return describe_faults(broker).await;
     }
-    if load::is_asked(&request.unknown_tagged_fields) {
+    if load::TAG.is_in(&request.unknown_tagged_fields) {
         return describe_load(broker).await;
     }
     let wanted: Wanted<'_> = request.topics.as_ref().map(|topics| {
@@ -75,16 +75,16 @@ pub(in crate::handler) async fn describe_log_dirs(
             Err(failure) => result.error_code = code_of_failure(failure).code(),
         }
         if is_first
-            && set_aside::is_asked(&request.unknown_tagged_fields)
+            && set_aside::TAG.is_in(&request.unknown_tagged_fields)
             && let Some(it) = broker.shard.set_aside_usage(at).await
         {
             result.unknown_tagged_fields = set_aside::encode(&[it.entries, it.bytes, it.max_bytes]);
         }
         if is_first
-            && slow_disks::is_set(&request.unknown_tagged_fields)
+            && slow_disks::TAG.is_in(&request.unknown_tagged_fields)
             && broker.shard.disk_metrics()[at].is_slow()
         {
-            result.unknown_tagged_fields = slow_disks::encode();
+            result.unknown_tagged_fields = slow_disks::TAG.empty();
         }
         results.push(result);
     }
@@ -94,19 +94,19 @@ pub(in crate::handler) async fn describe_log_dirs(
 
 /// The status of the bucket, the clocks, the queues or the limits, whichever is `asked` for.
 async fn status_fields(broker: &Broker, asked: &TaggedFields, is_first: bool) -> TaggedFields {
-    if tier_status::is_asked(asked) {
+    if tier_status::TAG.is_in(asked) {
         let mut status = broker.shard.tier_status().await;
         // The nodes of one host share their bucket.
         status.problems.retain(|_| is_first);
-        tier_status::encode(Some(&status))
+        tier_status::encode(&status)
     } else if let Some(status) = &broker.quorum
         && is_first
-        && clocks::is_asked(asked)
+        && clocks::TAG.is_in(asked)
     {
         clocks::encode(&status.clock_differences())
-    } else if is_first && queues::is_asked(asked) {
+    } else if is_first && queues::TAG.is_in(asked) {
         queues::encode_stalls(&broker.shard.stalled_queues().await)
-    } else if is_first && limit_use::is_asked(asked) {
+    } else if is_first && limit_use::TAG.is_in(asked) {
         limit_use::encode(&shard::limit_use::of_node(&broker.shard).await)
     } else {
         TaggedFields::default()
@@ -121,7 +121,7 @@ async fn describe_faults(broker: &Broker) -> DescribeLogDirsResponse {
         let name: &str = &image.topic_by_id(id.topic)?.name;
         let partition = filled!(DescribeLogDirsPartition {
             partition_index: id.partition.0,
-            unknown_tagged_fields: log_faults::encode(Some(fault)),
+            unknown_tagged_fields: log_faults::encode(fault),
         });
         Some(filled!(DescribeLogDirsTopic { name: name.into(), partitions: vec![partition] }))
     });

@@ -32,7 +32,7 @@ pub(in crate::handler) async fn describe_topic_partitions(
     request: DescribeTopicPartitionsRequest,
 ) -> DescribeTopicPartitionsResponse {
     let mut response = respond(broker, peer, &request);
-    if election_wait::is_asked(&request.unknown_tagged_fields) {
+    if election_wait::TAG.is_in(&request.unknown_tagged_fields) {
         response.topics.iter_mut().for_each(|topic| add_waits(broker, topic));
     }
     response

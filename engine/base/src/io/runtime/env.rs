@@ -146,10 +146,6 @@ impl Spawn for RealEnv {
         self.start_unboxed(task, Class::Hot);
     }
 
-    fn spawn_background_unboxed(&self, task: impl Future<Output = ()> + 'static) {
-        self.start_unboxed(task, Class::Background);
-    }
-
     fn busy_ns(&self) -> u64 {
         sys::monotonic_ns() - self.world.local.idle_ns.get()
     }

@@ -78,7 +78,7 @@ impl Reason {
                  log was there, and is now missing, unreadable, too short or an old copy"
             ),
         };
-        ElectionWait::new(awaited.iter().map(|node| node.0).collect(), text)
+        ElectionWait { brokers: awaited.iter().map(|node| node.0).collect(), text }
     }
 }
 

@@ -36,7 +36,7 @@ impl<E: Env> Directories<E> {
         for entry in &entries {
             bytes = bytes.saturating_add(entry.bytes(disk).await);
         }
-        Some(SetAsideUsage::new(entries.len() as u64, bytes, max_bytes))
+        Some(SetAsideUsage { entries: entries.len() as u64, bytes, max_bytes })
     }
 
     /// Whether a second copy of its set-aside records would take over half of the free space of

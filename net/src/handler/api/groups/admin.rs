@@ -118,7 +118,7 @@ pub(in crate::handler) async fn list_groups(
 ) -> ListGroupsResponse {
     let image = broker.image();
     let response = |groups: Vec<ListedGroup>, count: usize, covered: Vec<i32>| {
-        let is_asked = coverage::is_asked(&request.unknown_tagged_fields);
+        let is_asked = coverage::TAG.is_in(&request.unknown_tagged_fields);
         let tags = if is_asked { coverage::encode(count, covered) } else { Default::default() };
         filled!(ListGroupsResponse { groups: groups, unknown_tagged_fields: tags })
     };
@@ -129,7 +129,7 @@ pub(in crate::handler) async fn list_groups(
     let partitions = (0..).map(PartitionIndex).take(topic.partitions.len());
     let coordinators = partitions.map(|partition| TopicPartition { topic: topic.id, partition });
     let coordinators: Vec<_> = coordinators.filter(|it| broker.is_asked_about(*it)).collect();
-    if list_version::is_asked(&request.unknown_tagged_fields) {
+    if list_version::TAG.is_in(&request.unknown_tagged_fields) {
         // The metadata counts, because ACLs decide which groups the client sees.
         let mut sum = Some(image.version());
         for coordinator in coordinators {

@@ -104,7 +104,7 @@ pub(in crate::handler) async fn describe_share_group_offsets(
             outcome?.map_err(|refusal| refused.push((at, refusal))).ok()
         });
         let group = match &request.groups[..] {
-            [only] if queues::is_asked(&request.unknown_tagged_fields) => Some(&*only.group_id),
+            [only] if queues::TAG.is_in(&request.unknown_tagged_fields) => Some(&*only.group_id),
             _ => None,
         };
         bounds = bounds_of(broker, found.flatten().map(|it| it.partition).collect(), group).await;

@@ -154,7 +154,7 @@ impl From<ShareFetchRequest> for ShareRequest {
             forgotten.extend(topic.partitions.iter().map(|it| partition_id(topic.topic_id, *it)));
         }
         let (max_wait_ms, mode) = (sent.max_wait_ms, sent.share_acquire_mode);
-        let spares_last_attempts = queues::is_asked(&sent.unknown_tagged_fields);
+        let spares_last_attempts = queues::TAG.is_in(&sent.unknown_tagged_fields);
         let fetch = Fetch { added, forgotten, limits, max_wait_ms, spares_last_attempts, mode };
         Self { fetch: Some(fetch), ..request }
     }

@@ -167,7 +167,7 @@ async fn list(
             }
         }
     }
-    if coverage::is_asked(&request.unknown_tagged_fields) {
+    if coverage::TAG.is_in(&request.unknown_tagged_fields) {
         listed.tags = coverage::encode(count, covered);
     }
     Ok(listed)
