@@ -13,7 +13,7 @@ use millrace_engine::{
 use super::{
     Broker, Peer, Permission,
     authorize::{self, Rule},
-    shared::{call::Call, wide_responses::on_pool},
+    shared::{Context, call::Call, wide_responses::on_pool},
 };
 use crate::limits;
 use crate::wire::{
@@ -93,22 +93,21 @@ pub(super) trait Owned: for<'a> Decode<'a> + Decoded + Send + 'static {}
 impl<Q: for<'a> Decode<'a> + Decoded + Send + 'static> Owned for Q {}
 
 /// Decodes a request, runs its handler, encodes the answer.
-pub(super) async fn typed_call<'a, Q, R, F>(
-    call: Call<'a>,
+pub(super) async fn typed_call<Q, R>(
+    call: Call<'_>,
     factor: usize,
-    handler: impl FnOnce(&'a Broker, &'a Peer, i16, Q) -> F,
+    handler: impl AsyncFnOnce(Context<'_>, Q) -> R,
 ) -> Option<Chain>
 where
     Q: Owned + Rule<R>,
     R: Message + Throttled + ErrorCodes + Unencoded + Send + 'static,
-    F: Future<Output = R>,
 {
     let (mut request, _permit) = decode(&call, factor).await?;
     let admitted = match authorize::screen(&call, &mut request) {
         Ok(admitted) => admitted,
         Err(denial) => return encode(&call, *denial),
     };
-    let response = handler(call.broker, call.peer, call.header.version, request).await;
+    let response = handler(call.context(), request).await;
     let mut response = admitted.complete(&call, response);
     let Some(_memory) = call.broker.wide_responses.admit_to_pool(response.unencoded_bytes()) else {
         return encode(&call, response);

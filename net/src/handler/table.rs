@@ -34,26 +34,6 @@ macro_rules! typed_row {
     };
 }
 
-/// As `typed_row`, for a request that changes the offsets of a group.
-macro_rules! offsets_row {
-    ($key:ident, $permission:expr, $factor:literal, $handler:path) => {
-        Row {
-            api_key: ApiKey::$key,
-            kind: Kind::Plain,
-            permission: $permission,
-            effect: Effect::Changes,
-            memory_factor: 1,
-            decoded_factor: $factor,
-            run: |call| {
-                let writer = api::groups::OffsetWriter::of(call.header.client_id.as_deref());
-                Box::pin(typed_call(call, $factor, move |broker, peer, version, request| {
-                    $handler(broker, peer, writer, version, request)
-                }))
-            },
-        }
-    };
-}
-
 /// A request in a share session.
 macro_rules! share_row {
     ($key:ident, $factor:literal, $request:ty) => {
@@ -66,47 +46,6 @@ macro_rules! share_row {
             decoded_factor: $factor,
             run: |call| {
                 Box::pin(converting_call::<$request, _>(call, $factor, api::share_delivery::serve))
-            },
-        }
-    };
-}
-
-/// As `typed_row`, for a request that makes or deletes partitions, which its client may have a
-/// quota for.
-macro_rules! mutating_row {
-    ($key:ident, $permission:expr, $factor:literal, $handler:path) => {
-        Row {
-            api_key: ApiKey::$key,
-            kind: Kind::Plain,
-            permission: $permission,
-            effect: Effect::Changes,
-            memory_factor: 1,
-            decoded_factor: $factor,
-            run: |call| {
-                let quota = call.quota;
-                Box::pin(typed_call(call, $factor, move |broker, peer, version, request| {
-                    $handler(broker, peer, quota, version, request)
-                }))
-            },
-        }
-    };
-}
-
-/// As `typed_row`, for the handlers of client metrics, which need the client ID.
-macro_rules! telemetry_row {
-    ($key:ident, $handler:path) => {
-        Row {
-            api_key: ApiKey::$key,
-            kind: Kind::Plain,
-            permission: Authenticated,
-            effect: Effect::Reads,
-            memory_factor: 1,
-            decoded_factor: 2,
-            run: |call| {
-                let client_id = call.header.client_id.clone().unwrap_or_default();
-                Box::pin(typed_call(call, 2, move |broker, peer, _, request| {
-                    $handler(broker, peer, client_id, request)
-                }))
             },
         }
     };
@@ -169,8 +108,8 @@ pub const ROWS: &[Row] = &[
     typed_row!(SaslAuthenticate, Anyone, Reads, 2, api::sasl::sasl_authenticate),
     typed_row!(ListOffsets, To(Describe, Topic), Reads, 65, api::list_offsets::list_offsets),
     // It makes topics where `auto.create.topics.enable` says so.
-    mutating_row!(Metadata, To(Describe, Topic), 77, api::metadata::metadata),
-    offsets_row!(OffsetCommit, To(Read, Group), 72, api::groups::offset_commit),
+    typed_row!(Metadata, To(Describe, Topic), Changes, 77, api::metadata::metadata),
+    typed_row!(OffsetCommit, To(Read, Group), Changes, 72, api::groups::offset_commit),
     typed_row!(OffsetFetch, To(Describe, Group), Reads, 81, api::groups::offset_fetch),
     // It makes the topic of the groups' records.
     typed_row!(
@@ -186,8 +125,8 @@ pub const ROWS: &[Row] = &[
     waiting_row!(SyncGroup, To(Read, Group), 69, api::groups::syncing, api::groups::sync_group),
     typed_row!(DescribeGroups, To(Describe, Group), Reads, 65, api::groups::describe_groups),
     typed_row!(ListGroups, To(Describe, Group), Reads, 65, api::groups::list_groups),
-    mutating_row!(CreateTopics, To(Create, Topic), 69, api::create_topics::create_topics),
-    mutating_row!(DeleteTopics, To(Delete, Topic), 65, api::delete_topics::delete_topics),
+    typed_row!(CreateTopics, To(Create, Topic), Changes, 69, api::create_topics::create_topics),
+    typed_row!(DeleteTopics, To(Delete, Topic), Changes, 65, api::delete_topics::delete_topics),
     typed_row!(DeleteRecords, To(Delete, Topic), Changes, 65, api::delete_records::delete_records),
     typed_row!(
         InitProducerId,
@@ -263,7 +202,13 @@ pub const ROWS: &[Row] = &[
         65,
         api::describe_log_dirs::describe_log_dirs
     ),
-    mutating_row!(CreatePartitions, To(Alter, Topic), 65, api::create_topics::create_partitions),
+    typed_row!(
+        CreatePartitions,
+        To(Alter, Topic),
+        Changes,
+        65,
+        api::create_topics::create_partitions
+    ),
     typed_row!(CreateDelegationToken, Authenticated, Reads, 69, api::delegation_tokens::create),
     typed_row!(RenewDelegationToken, Authenticated, Reads, 2, api::delegation_tokens::renew),
     typed_row!(ExpireDelegationToken, Authenticated, Reads, 2, api::delegation_tokens::expire),
@@ -291,7 +236,7 @@ pub const ROWS: &[Row] = &[
         65,
         api::reassignments::list_partition_reassignments
     ),
-    offsets_row!(OffsetDelete, To(Delete, Group), 19, api::groups::offset_delete),
+    typed_row!(OffsetDelete, To(Delete, Group), Changes, 19, api::groups::offset_delete),
     typed_row!(
         DescribeClientQuotas,
         To(DescribeConfigs, Cluster),
@@ -383,8 +328,14 @@ pub const ROWS: &[Row] = &[
         65,
         api::groups::consumer_group_describe
     ),
-    telemetry_row!(GetTelemetrySubscriptions, api::telemetry::get_subscriptions),
-    telemetry_row!(PushTelemetry, api::telemetry::push),
+    typed_row!(
+        GetTelemetrySubscriptions,
+        Authenticated,
+        Reads,
+        2,
+        api::telemetry::get_subscriptions
+    ),
+    typed_row!(PushTelemetry, Authenticated, Reads, 2, api::telemetry::push),
     typed_row!(
         ListConfigResources,
         To(DescribeConfigs, Cluster),
@@ -448,15 +399,17 @@ pub const ROWS: &[Row] = &[
         65,
         api::groups::describe_share_group_offsets
     ),
-    offsets_row!(
+    typed_row!(
         AlterShareGroupOffsets,
         To(Read, Group),
+        Changes,
         65,
         api::groups::alter_share_group_offsets
     ),
-    offsets_row!(
+    typed_row!(
         DeleteShareGroupOffsets,
         To(Delete, Group),
+        Changes,
         69,
         api::groups::delete_share_group_offsets
     ),

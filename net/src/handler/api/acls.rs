@@ -12,7 +12,9 @@ use millrace_engine::{
 };
 
 use crate::{
-    handler::shared::{Broker, Peer, errors::code_of_refusal, filled, metadata_commands::submit},
+    handler::shared::{
+        Broker, Context, errors::code_of_refusal, filled, metadata_commands::submit,
+    },
     wire::{
         ErrorCode,
         typed::{
@@ -112,9 +114,7 @@ async fn submit_valid<I, T>(
 }
 
 pub(in crate::handler) async fn create_acls(
-    broker: &Broker,
-    _peer: &Peer,
-    _version: i16,
+    Context { broker, .. }: Context<'_>,
     request: CreateAclsRequest,
 ) -> CreateAclsResponse {
     let (results, _) = submit_valid(broker, &request.creations, acl_of, Command::CreateAcls).await;
@@ -128,9 +128,7 @@ pub(in crate::handler) async fn create_acls(
 }
 
 pub(in crate::handler) async fn delete_acls(
-    broker: &Broker,
-    _peer: &Peer,
-    _version: i16,
+    Context { broker, .. }: Context<'_>,
     request: DeleteAclsRequest,
 ) -> DeleteAclsResponse {
     let (results, outcome) =
@@ -165,9 +163,7 @@ fn deleted(acl: &Acl) -> DeleteAclsMatchingAcl {
 }
 
 pub(in crate::handler) async fn describe_acls(
-    broker: &Broker,
-    _peer: &Peer,
-    _version: i16,
+    Context { broker, .. }: Context<'_>,
     request: DescribeAclsRequest,
 ) -> DescribeAclsResponse {
     let filter = filled!(DeleteAclsFilter {

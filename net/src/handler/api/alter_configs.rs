@@ -15,7 +15,7 @@ use super::{
     },
 };
 use crate::{
-    handler::shared::{Broker, Peer, filled},
+    handler::shared::{Broker, Context, Peer, filled},
     wire::typed::alter_configs::{
         AlterConfigsRequest, AlterConfigsResource, AlterConfigsResourceResponse,
         AlterConfigsResponse,
@@ -23,9 +23,7 @@ use crate::{
 };
 
 pub(in crate::handler) async fn alter_configs(
-    broker: &Broker,
-    peer: &Peer,
-    _version: i16,
+    Context { broker, peer, .. }: Context<'_>,
     request: AlterConfigsRequest,
 ) -> AlterConfigsResponse {
     let key = |it: &AlterConfigsResource| (it.resource_type, it.resource_name.clone());

@@ -12,7 +12,7 @@ use millrace_engine::{
 
 use super::describe_log_dirs::name_of;
 use crate::{
-    handler::shared::{Broker, Peer, errors::code_of_failure, fan_out::answers, filled},
+    handler::shared::{Broker, Context, errors::code_of_failure, fan_out::answers, filled},
     wire::{
         ErrorCode,
         typed::alter_replica_log_dirs::{
@@ -23,9 +23,7 @@ use crate::{
 };
 
 pub(in crate::handler) async fn alter_replica_log_dirs(
-    broker: &Broker,
-    _peer: &Peer,
-    _version: i16,
+    Context { broker, .. }: Context<'_>,
     request: AlterReplicaLogDirsRequest,
 ) -> AlterReplicaLogDirsResponse {
     // As in Kafka, the last directory counts that a partition is named with.

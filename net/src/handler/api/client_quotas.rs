@@ -10,7 +10,9 @@ use millrace_engine::{
 };
 
 use crate::{
-    handler::shared::{Broker, Peer, errors::code_of_refusal, filled, metadata_commands::submit},
+    handler::shared::{
+        Broker, Context, errors::code_of_refusal, filled, metadata_commands::submit,
+    },
     limits::DESCRIBED_AT_A_TIME,
     wire::{
         ErrorCode,
@@ -36,9 +38,7 @@ const SPECIFIED: i8 = 2;
 type Refused = (ErrorCode, String);
 
 pub(in crate::handler) async fn describe_client_quotas(
-    broker: &Broker,
-    _peer: &Peer,
-    _version: i16,
+    Context { broker, .. }: Context<'_>,
     request: DescribeClientQuotasRequest,
 ) -> DescribeClientQuotasResponse {
     let filter = match filter_of(&request) {
@@ -130,9 +130,7 @@ fn match_of(component: &ComponentData) -> Result<Match, Refused> {
 }
 
 pub(in crate::handler) async fn alter_client_quotas(
-    broker: &Broker,
-    _peer: &Peer,
-    _version: i16,
+    Context { broker, .. }: Context<'_>,
     request: AlterClientQuotasRequest,
 ) -> AlterClientQuotasResponse {
     let (mut answers, alterations) = read_entries(&request.entries);

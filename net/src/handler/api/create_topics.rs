@@ -10,7 +10,7 @@ use millrace_engine::{
 use super::describe_configs::source_code;
 use crate::{
     handler::shared::{
-        Broker, Peer,
+        Broker, Context,
         duplicates::{TOPIC_NAMED_TWICE, repeated},
         errors::code_of_refusal,
         filled,
@@ -54,10 +54,7 @@ macro_rules! refused {
 }
 
 pub(in crate::handler) async fn create_topics(
-    broker: &Broker,
-    _peer: &Peer,
-    quota: &QuotaCharge,
-    version: i16,
+    Context { broker, version, quota, .. }: Context<'_>,
     request: CreateTopicsRequest,
 ) -> CreateTopicsResponse {
     let deadline = Deadline::after(broker, request.timeout_ms);
@@ -198,10 +195,7 @@ fn created_failure(
 }
 
 pub(in crate::handler) async fn create_partitions(
-    broker: &Broker,
-    _peer: &Peer,
-    quota: &QuotaCharge,
-    _version: i16,
+    Context { broker, quota, .. }: Context<'_>,
     request: CreatePartitionsRequest,
 ) -> CreatePartitionsResponse {
     let deadline = Deadline::after(broker, request.timeout_ms);

@@ -2,7 +2,7 @@
 //! does without `delegation.token.secret.key`.
 
 use crate::{
-    handler::shared::{Broker, Peer, filled},
+    handler::shared::{Context, Peer, filled},
     wire::{
         ErrorCode,
         typed::{
@@ -28,36 +28,28 @@ fn refusal(peer: &Peer) -> i16 {
 }
 
 pub(in crate::handler) async fn create(
-    _broker: &Broker,
-    peer: &Peer,
-    _version: i16,
+    Context { peer, .. }: Context<'_>,
     _request: CreateDelegationTokenRequest,
 ) -> CreateDelegationTokenResponse {
     filled!(CreateDelegationTokenResponse { error_code: refusal(peer) })
 }
 
 pub(in crate::handler) async fn renew(
-    _broker: &Broker,
-    peer: &Peer,
-    _version: i16,
+    Context { peer, .. }: Context<'_>,
     _request: RenewDelegationTokenRequest,
 ) -> RenewDelegationTokenResponse {
     filled!(RenewDelegationTokenResponse { error_code: refusal(peer) })
 }
 
 pub(in crate::handler) async fn expire(
-    _broker: &Broker,
-    peer: &Peer,
-    _version: i16,
+    Context { peer, .. }: Context<'_>,
     _request: ExpireDelegationTokenRequest,
 ) -> ExpireDelegationTokenResponse {
     filled!(ExpireDelegationTokenResponse { error_code: refusal(peer) })
 }
 
 pub(in crate::handler) async fn describe(
-    _broker: &Broker,
-    peer: &Peer,
-    _version: i16,
+    Context { peer, .. }: Context<'_>,
     _request: DescribeDelegationTokenRequest,
 ) -> DescribeDelegationTokenResponse {
     filled!(DescribeDelegationTokenResponse { error_code: refusal(peer) })

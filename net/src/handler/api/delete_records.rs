@@ -8,7 +8,7 @@ use millrace_engine::{
 
 use crate::{
     handler::shared::{
-        Broker, Peer, errors::code_of_failure, fan_out::in_order, filled,
+        Broker, Context, errors::code_of_failure, fan_out::in_order, filled,
         internal_topics::is_internal, metadata_commands::Deadline,
     },
     limits,
@@ -22,9 +22,7 @@ use crate::{
 };
 
 pub(in crate::handler) async fn delete_records(
-    broker: &Broker,
-    _peer: &Peer,
-    _version: i16,
+    Context { broker, .. }: Context<'_>,
     request: DeleteRecordsRequest,
 ) -> DeleteRecordsResponse {
     // Kafka's limit is for the replicas: its own log it deletes from at once, whatever the limit.

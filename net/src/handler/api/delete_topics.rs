@@ -9,7 +9,7 @@ use millrace_engine::{
 
 use crate::{
     handler::shared::{
-        Broker, Peer,
+        Broker, Context,
         duplicates::{TOPIC_NAMED_TWICE, repeated},
         errors::code_of_refusal,
         filled,
@@ -32,10 +32,7 @@ use crate::{
 const DISABLED_SINCE: i16 = 3;
 
 pub(in crate::handler) async fn delete_topics(
-    broker: &Broker,
-    peer: &Peer,
-    quota: &QuotaCharge,
-    version: i16,
+    Context { broker, peer, version, quota, .. }: Context<'_>,
     request: DeleteTopicsRequest,
 ) -> DeleteTopicsResponse {
     let deadline = Deadline::after(broker, request.timeout_ms);

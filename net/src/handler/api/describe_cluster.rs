@@ -3,7 +3,7 @@
 use millrace_engine::acl::Resource;
 
 use crate::{
-    handler::shared::{Broker, Guard, Peer, filled},
+    handler::shared::{Context, Guard, filled},
     wire::{
         ApiKey, ErrorCode,
         typed::describe_cluster::{
@@ -17,9 +17,7 @@ const BROKERS: i8 = 1;
 pub(in crate::handler) const CONTROLLERS: i8 = 2;
 
 pub(in crate::handler) async fn describe_cluster(
-    broker: &Broker,
-    peer: &Peer,
-    version: i16,
+    Context { broker, peer, version, .. }: Context<'_>,
     request: DescribeClusterRequest,
 ) -> DescribeClusterResponse {
     let image = broker.image();

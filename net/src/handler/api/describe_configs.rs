@@ -13,7 +13,7 @@ use millrace_engine::{
 
 use super::broker_loggers;
 use crate::{
-    handler::shared::{Broker, Peer, Steps, filled},
+    handler::shared::{Broker, Context, Steps, filled},
     limits::{DESCRIBED_AT_A_TIME, DESCRIBED_BYTES_MAX, MESSAGE_CHARS},
     wire::{
         EncodedList, ErrorCode,
@@ -48,9 +48,7 @@ const RESERVED_BYTES: usize = 8 << 20;
 const ENTRIES_PER_RESOURCE: usize = 32;
 
 pub(in crate::handler) async fn describe_configs(
-    broker: &Broker,
-    _peer: &Peer,
-    version: i16,
+    Context { broker, version, .. }: Context<'_>,
     request: DescribeConfigsRequest,
 ) -> EncodedList<DescribeConfigsResponse> {
     // Without a turn there is no pause either, in which others could begin. The request itself is

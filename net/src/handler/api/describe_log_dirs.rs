@@ -18,7 +18,7 @@ use millrace_engine::{
 };
 
 use crate::{
-    handler::shared::{Broker, Peer, Steps, errors::code_of_failure, filled},
+    handler::shared::{Broker, Context, Steps, errors::code_of_failure, filled},
     wire::typed::describe_log_dirs::{
         DescribeLogDirsPartition, DescribeLogDirsRequest, DescribeLogDirsResponse,
         DescribeLogDirsResult, DescribeLogDirsTopic,
@@ -33,9 +33,7 @@ use crate::{
 type Wanted<'a> = Option<HashSet<(&'a str, i32)>>;
 
 pub(in crate::handler) async fn describe_log_dirs(
-    broker: &Broker,
-    _peer: &Peer,
-    _version: i16,
+    Context { broker, .. }: Context<'_>,
     request: DescribeLogDirsRequest,
 ) -> DescribeLogDirsResponse {
     if log_faults::TAG.is_in(&request.unknown_tagged_fields) {

@@ -7,7 +7,7 @@ use millrace_engine::{
 };
 
 use crate::{
-    handler::shared::{Broker, Peer, Steps, errors::code_of_failure, filled},
+    handler::shared::{Broker, Context, Steps, errors::code_of_failure, filled},
     limits::{DESCRIBED_BYTES_MAX, ENTRIES_PER_STEP},
     wire::{
         ErrorCode,
@@ -25,9 +25,7 @@ use crate::{
 type Refused = (ErrorCode, Option<StrBytes>);
 
 pub(in crate::handler) async fn describe_producers(
-    broker: &Broker,
-    _peer: &Peer,
-    _version: i16,
+    Context { broker, .. }: Context<'_>,
     request: DescribeProducersRequest,
 ) -> DescribeProducersResponse {
     // A single log may know 100,000 producers, which count nowhere before the answer is encoded.

@@ -10,7 +10,7 @@ use millrace_engine::{
 };
 
 use crate::{
-    handler::shared::{Broker, Peer, filled},
+    handler::shared::{Context, filled},
     wire::{
         ErrorCode,
         typed::Uuid,
@@ -28,9 +28,7 @@ const NODES_SINCE: i16 = 2;
 const LEADER_EPOCH: i32 = 0;
 
 pub(in crate::handler) async fn describe_quorum(
-    broker: &Broker,
-    peer: &Peer,
-    version: i16,
+    Context { broker, peer, version, .. }: Context<'_>,
     request: DescribeQuorumRequest,
 ) -> DescribeQuorumResponse {
     let (image, now_ms) = (broker.image(), broker.shard.env().wall_ms());

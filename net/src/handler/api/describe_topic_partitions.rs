@@ -10,7 +10,7 @@ use millrace_engine::{
 
 use crate::{
     handler::shared::{
-        Broker, Guard, Operation, Peer, ResourceType, filled, internal_topics::is_internal,
+        Broker, Context, Guard, Operation, Peer, ResourceType, filled, internal_topics::is_internal,
     },
     wire::{
         ApiKey, ErrorCode, election_wait,
@@ -26,9 +26,7 @@ use crate::{
 };
 
 pub(in crate::handler) async fn describe_topic_partitions(
-    broker: &Broker,
-    peer: &Peer,
-    _version: i16,
+    Context { broker, peer, .. }: Context<'_>,
     request: DescribeTopicPartitionsRequest,
 ) -> DescribeTopicPartitionsResponse {
     let mut response = respond(broker, peer, &request);

@@ -9,7 +9,7 @@ use millrace_engine::{
 };
 
 use crate::{
-    handler::shared::{Broker, Peer, filled, partition_changes::change_partitions},
+    handler::shared::{Broker, Context, filled, partition_changes::change_partitions},
     wire::{
         ErrorCode,
         typed::{
@@ -48,9 +48,7 @@ impl Election {
 type Reason = (ErrorCode, Option<StrBytes>);
 
 pub(in crate::handler) async fn elect_leaders(
-    broker: &Broker,
-    _peer: &Peer,
-    version: i16,
+    Context { broker, version, .. }: Context<'_>,
     request: ElectLeadersRequest,
 ) -> ElectLeadersResponse {
     let election: Result<Election, Reason> = match Election::from_i8(request.election_type) {

@@ -7,7 +7,7 @@
 use millrace_engine::{group::OFFSETS_TOPIC, txn::TRANSACTION_STATE_TOPIC, types::TopicPartition};
 
 use crate::{
-    handler::shared::{Broker, Peer, filled, handovers::await_handover},
+    handler::shared::{Broker, Context, Peer, filled, handovers::await_handover},
     wire::{
         ErrorCode,
         typed::find_coordinator::{Coordinator, FindCoordinatorRequest, FindCoordinatorResponse},
@@ -34,9 +34,7 @@ const NO_LISTENER: Missing = (
 );
 
 pub(in crate::handler) async fn find_coordinator(
-    broker: &Broker,
-    peer: &Peer,
-    version: i16,
+    Context { broker, peer, version, .. }: Context<'_>,
     request: FindCoordinatorRequest,
 ) -> FindCoordinatorResponse {
     broker.wait_for_election().await;

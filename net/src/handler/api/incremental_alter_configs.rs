@@ -13,7 +13,7 @@ use super::{
 };
 use crate::{
     handler::shared::{
-        Broker, Peer, duplicates::repeated, errors::code_of_refusal, filled,
+        Broker, Context, duplicates::repeated, errors::code_of_refusal, filled,
         metadata_commands::submit,
     },
     wire::{
@@ -49,9 +49,7 @@ macro_rules! answers {
 pub(in crate::handler) use answers;
 
 pub(in crate::handler) async fn incremental_alter_configs(
-    broker: &Broker,
-    _peer: &Peer,
-    _version: i16,
+    Context { broker, .. }: Context<'_>,
     request: IncrementalAlterConfigsRequest,
 ) -> IncrementalAlterConfigsResponse {
     let key = |it: &AlterConfigsResource| (it.resource_type, it.resource_name.clone());

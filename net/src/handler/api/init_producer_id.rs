@@ -5,7 +5,7 @@
 
 use super::transactions::init_producer;
 use crate::{
-    handler::shared::{Broker, Peer, filled, producer_ids::next_id},
+    handler::shared::{Context, filled, producer_ids::next_id},
     wire::{
         ErrorCode,
         typed::init_producer_id::{InitProducerIdRequest, InitProducerIdResponse},
@@ -17,9 +17,7 @@ const NONE: i64 = -1;
 const NONE_EPOCH: i16 = -1;
 
 pub(in crate::handler) async fn init_producer_id(
-    broker: &Broker,
-    peer: &Peer,
-    version: i16,
+    Context { broker, peer, version, .. }: Context<'_>,
     request: InitProducerIdRequest,
 ) -> InitProducerIdResponse {
     if (request.producer_id == NONE) != (request.producer_epoch == NONE_EPOCH) {

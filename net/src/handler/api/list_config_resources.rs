@@ -6,7 +6,7 @@ use millrace_engine::types::lean::LeanCollect;
 
 use super::describe_configs::{BROKER, BROKER_LOGGER, CLIENT_METRICS, GROUP, TOPIC};
 use crate::{
-    handler::shared::{Broker, Peer, filled},
+    handler::shared::{Context, filled},
     wire::{
         ErrorCode,
         typed::list_config_resources::{
@@ -22,9 +22,7 @@ const TYPES_SINCE: i16 = 1;
 const TYPES: [i8; 5] = [BROKER, BROKER_LOGGER, TOPIC, GROUP, CLIENT_METRICS];
 
 pub(in crate::handler) async fn list_config_resources(
-    broker: &Broker,
-    peer: &Peer,
-    version: i16,
+    Context { broker, peer, version, .. }: Context<'_>,
     request: ListConfigResourcesRequest,
 ) -> ListConfigResourcesResponse {
     let mut types: BTreeSet<i8> = request.resource_types.into_iter().collect_set();

@@ -15,7 +15,7 @@ use millrace_engine::{
 
 use crate::{
     handler::shared::{
-        Broker, DEBUGGING_CONSUMER, Peer,
+        Broker, Context, DEBUGGING_CONSUMER,
         duplicates::repeated,
         errors::{code_of_failure, epoch_error},
         fan_out::by_topic,
@@ -71,9 +71,7 @@ fn wanted(version: i16, timestamp: i64, read_committed: bool) -> Wanted {
 }
 
 pub(in crate::handler) async fn list_offsets(
-    broker: &Broker,
-    _peer: &Peer,
-    version: i16,
+    Context { broker, version, .. }: Context<'_>,
     request: ListOffsetsRequest,
 ) -> ListOffsetsResponse {
     let named = request.topics.iter().flat_map(|topic| {

@@ -11,7 +11,7 @@ use millrace_engine::{
 
 use crate::{
     handler::shared::{
-        Broker, Guard, Operation, Peer, ResourceType, Steps,
+        Broker, Context, Guard, Operation, Peer, ResourceType, Steps,
         errors::code_of_refusal,
         filled,
         handovers::await_handover,
@@ -40,10 +40,7 @@ const TOPIC_IDS_SINCE: i16 = 12;
 const LISTENER_NOT_FOUND_SINCE: i16 = 6;
 
 pub(in crate::handler) async fn metadata(
-    broker: &Broker,
-    peer: &Peer,
-    quota: &QuotaCharge,
-    version: i16,
+    Context { broker, peer, version, quota, .. }: Context<'_>,
     request: MetadataRequest,
 ) -> MetadataResponse {
     if version < TOPIC_IDS_SINCE && names_an_id(&request) {

@@ -7,7 +7,7 @@ use millrace_engine::{
 
 use crate::{
     handler::shared::{
-        Broker, Peer,
+        Broker, Context,
         errors::{code_of_failure, epoch_error},
         fan_out::by_topic,
         filled,
@@ -22,9 +22,7 @@ use crate::{
 };
 
 pub(in crate::handler) async fn offset_for_leader_epoch(
-    broker: &Broker,
-    _peer: &Peer,
-    _version: i16,
+    Context { broker, .. }: Context<'_>,
     request: OffsetForLeaderEpochRequest,
 ) -> OffsetForLeaderEpochResponse {
     let named = request.topics.iter().map(|topic| (topic.topic.as_str(), &topic.partitions[..]));

@@ -12,7 +12,7 @@ use millrace_engine::{
 
 use crate::{
     handler::shared::{
-        Broker, Peer,
+        Broker, Context,
         errors::code_of_refusal,
         filled,
         partition_changes::{Refused, change_partitions},
@@ -33,9 +33,7 @@ use crate::{
 };
 
 pub(in crate::handler) async fn alter_partition_reassignments(
-    broker: &Broker,
-    _peer: &Peer,
-    _version: i16,
+    Context { broker, .. }: Context<'_>,
     request: AlterPartitionReassignmentsRequest,
 ) -> AlterPartitionReassignmentsResponse {
     // Kafka's controller does not begin what nobody waits for, and says so of each partition too.
@@ -111,9 +109,7 @@ fn change_of(
 }
 
 pub(in crate::handler) async fn list_partition_reassignments(
-    broker: &Broker,
-    _peer: &Peer,
-    _version: i16,
+    Context { broker, .. }: Context<'_>,
     request: ListPartitionReassignmentsRequest,
 ) -> ListPartitionReassignmentsResponse {
     let image = broker.image();

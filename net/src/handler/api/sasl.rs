@@ -3,7 +3,7 @@
 use millrace_engine::io::{Clock, runtime::RealEnv};
 
 use crate::{
-    handler::shared::{Broker, Peer, filled, login_turns::LoginTurns},
+    handler::shared::{Broker, Context, Peer, filled, login_turns::LoginTurns},
     limits::SASL_SESSION_MAX_MS,
     security::{
         HandshakeError,
@@ -22,9 +22,7 @@ use crate::{
 pub(crate) type Step = Result<(Vec<u8>, u64), (ErrorCode, String)>;
 
 pub(in crate::handler) async fn sasl_handshake(
-    _broker: &Broker,
-    peer: &Peer,
-    version: i16,
+    Context { peer, version, .. }: Context<'_>,
     request: SaslHandshakeRequest,
 ) -> SaslHandshakeResponse {
     handshake(peer, version, &request)
@@ -50,9 +48,7 @@ pub(in crate::handler) fn handshake(
 }
 
 pub(in crate::handler) async fn sasl_authenticate(
-    broker: &Broker,
-    peer: &Peer,
-    _version: i16,
+    Context { broker, peer, .. }: Context<'_>,
     request: SaslAuthenticateRequest,
 ) -> SaslAuthenticateResponse {
     response_to(step(broker, peer, request.auth_bytes.to_vec()).await)

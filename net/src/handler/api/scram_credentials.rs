@@ -8,7 +8,7 @@ use millrace_engine::meta::{
 
 use crate::{
     handler::shared::{
-        Broker, Peer,
+        Broker, Context,
         duplicates::repeated,
         errors::code_of_refusal,
         filled,
@@ -43,9 +43,7 @@ fn not_found() -> Refused {
 }
 
 pub(in crate::handler) async fn describe(
-    broker: &Broker,
-    _peer: &Peer,
-    _version: i16,
+    Context { broker, .. }: Context<'_>,
     request: DescribeUserScramCredentialsRequest,
 ) -> DescribeUserScramCredentialsResponse {
     let image = broker.image();
@@ -77,9 +75,7 @@ fn infos(image: &Image, user: &str) -> Result<Vec<CredentialInfo>, Refused> {
 }
 
 pub(in crate::handler) async fn alter(
-    broker: &Broker,
-    _peer: &Peer,
-    _version: i16,
+    Context { broker, .. }: Context<'_>,
     request: AlterUserScramCredentialsRequest,
 ) -> AlterUserScramCredentialsResponse {
     let deletions = request.deletions.iter().map(|it| (&it.name, it.mechanism, None));

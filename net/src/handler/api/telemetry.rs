@@ -3,7 +3,6 @@
 //! A subscription ID is a hash of what the client was asked for, so any shard can check a push.
 
 use std::{
-    borrow::Cow,
     collections::BTreeSet,
     hash::{DefaultHasher, Hash, Hasher},
     time::{Duration, Instant},
@@ -17,7 +16,7 @@ use millrace_engine::{
 };
 
 use crate::{
-    handler::shared::{Broker, Peer, filled, telemetry::cut_to_label},
+    handler::shared::{Broker, Context, Peer, filled, telemetry::cut_to_label},
     limits::{CLIENT_SERIES_KEPT_MIN, SERIES_PER_CLIENT_MAX},
     telemetry::{self, Push, Sender},
     wire::{
@@ -92,9 +91,7 @@ impl Wanted {
 }
 
 pub(in crate::handler) async fn get_subscriptions(
-    broker: &Broker,
-    peer: &Peer,
-    client_id: Cow<'_, str>,
+    Context { broker, peer, client_id, .. }: Context<'_>,
     request: GetTelemetrySubscriptionsRequest,
 ) -> GetTelemetrySubscriptionsResponse {
     let mut instance = request.client_instance_id.to_bytes();
@@ -104,7 +101,12 @@ pub(in crate::handler) async fn get_subscriptions(
         // The text of the ID then does not start with a dash, which tools would take for a flag.
         instance[0] &= 0x7f;
     }
-    let wanted = Wanted::of(broker, peer, &cut_to_label(&client_id), Uuid::from_bytes(instance));
+    let wanted = Wanted::of(
+        broker,
+        peer,
+        &cut_to_label(client_id.unwrap_or_default()),
+        Uuid::from_bytes(instance),
+    );
     let max_bytes =
         broker.config.telemetry_max_bytes().min(REQUEST_BODY_CAP_BYTES - PUSH_OVERHEAD_BYTES);
     filled!(GetTelemetrySubscriptionsResponse {
@@ -119,12 +121,11 @@ pub(in crate::handler) async fn get_subscriptions(
 }
 
 pub(in crate::handler) async fn push(
-    broker: &Broker,
-    peer: &Peer,
-    client_id: Cow<'_, str>,
+    Context { broker, peer, client_id, .. }: Context<'_>,
     request: PushTelemetryRequest,
 ) -> PushTelemetryResponse {
-    let error = store(broker, peer, cut_to_label(&client_id), request).await.err();
+    let error =
+        store(broker, peer, cut_to_label(client_id.unwrap_or_default()), request).await.err();
     filled!(PushTelemetryResponse { error_code: error.unwrap_or(ErrorCode::None).code() })
 }
 

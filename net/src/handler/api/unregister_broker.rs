@@ -3,7 +3,7 @@
 use millrace_engine::{meta::Command, types::NodeId};
 
 use crate::{
-    handler::shared::{Broker, Peer, errors::code_of_refusal, filled, metadata_commands::submit},
+    handler::shared::{Context, errors::code_of_refusal, filled, metadata_commands::submit},
     wire::{
         ErrorCode,
         typed::unregister_broker::{UnregisterBrokerRequest, UnregisterBrokerResponse},
@@ -13,9 +13,7 @@ use crate::{
 /// Only a broker that has stopped and has no replicas is removed. Kafka removes any, which leaves
 /// its partitions without a leader until it is started again.
 pub(in crate::handler) async fn unregister_broker(
-    broker: &Broker,
-    _peer: &Peer,
-    _version: i16,
+    Context { broker, .. }: Context<'_>,
     request: UnregisterBrokerRequest,
 ) -> UnregisterBrokerResponse {
     let id = request.broker_id;

@@ -6,7 +6,7 @@ use millrace_engine::meta::{
 
 use crate::{
     handler::shared::{
-        Broker, Peer,
+        Context,
         errors::code_of_refusal,
         filled,
         metadata_commands::{Deadline, submit_within},
@@ -20,9 +20,7 @@ use crate::{
 const EACH_UNTIL: i16 = 1;
 
 pub(in crate::handler) async fn update_features(
-    broker: &Broker,
-    _peer: &Peer,
-    version: i16,
+    Context { broker, version, .. }: Context<'_>,
     request: UpdateFeaturesRequest,
 ) -> UpdateFeaturesResponse {
     let deadline = Deadline::after(broker, request.timeout_ms);

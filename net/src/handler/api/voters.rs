@@ -14,7 +14,7 @@ use millrace_engine::{
 
 use crate::{
     handler::shared::{
-        Broker, Peer,
+        Broker, Context,
         errors::code_of_refusal,
         filled,
         metadata_commands::{Deadline, submit_within},
@@ -31,9 +31,7 @@ use crate::{
 type Outcome<T = ()> = Result<T, (ErrorCode, String)>;
 
 pub(in crate::handler) async fn add_raft_voter(
-    broker: &Broker,
-    _peer: &Peer,
-    _version: i16,
+    Context { broker, .. }: Context<'_>,
     request: AddRaftVoterRequest,
 ) -> AddRaftVoterResponse {
     let (code, text) = parts(add(broker, &request).await);
@@ -41,9 +39,7 @@ pub(in crate::handler) async fn add_raft_voter(
 }
 
 pub(in crate::handler) async fn remove_raft_voter(
-    broker: &Broker,
-    _peer: &Peer,
-    _version: i16,
+    Context { broker, .. }: Context<'_>,
     request: RemoveRaftVoterRequest,
 ) -> RemoveRaftVoterResponse {
     let (code, text) = parts(remove(broker, &request).await);

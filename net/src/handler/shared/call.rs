@@ -22,7 +22,22 @@ pub struct Call<'a> {
     pub(in crate::handler) quota: &'a QuotaCharge,
 }
 
+/// The parts of a [`Call`] that the handler of a typed request may use.
+pub(in crate::handler) struct Context<'a> {
+    pub(in crate::handler) broker: &'a Broker,
+    pub(in crate::handler) peer: &'a Peer,
+    pub(in crate::handler) version: i16,
+    pub(in crate::handler) quota: &'a QuotaCharge,
+    pub(in crate::handler) client_id: Option<&'a str>,
+}
+
 impl Call<'_> {
+    pub(in crate::handler) fn context(&self) -> Context<'_> {
+        let Self { broker, peer, quota, header, .. } = self;
+        let client_id = header.client_id.as_deref();
+        Context { broker, peer, version: header.version, quota, client_id }
+    }
+
     /// How long a fetch may wait before others need its memory, its ACLs must be checked again,
     /// or its SASL session ends.
     pub(in crate::handler) fn longest_wait_ms(&self) -> i32 {

@@ -33,6 +33,7 @@ mod unrouted_batches;
 pub(super) mod wide_responses;
 
 pub(super) use self::{
+    call::Context,
     context::{Broker, Peer},
     permission::{Guard, Operation, ResourceType},
     wide_responses::Steps,

@@ -13,9 +13,9 @@ use millrace_engine::{
     types::{PartitionIndex, TopicPartition},
 };
 
-use super::{Broker, ask, bytes, code_of_group_refusal, gather::gather};
+use super::{Context, ask, bytes, code_of_group_refusal, gather::gather};
 use crate::{
-    handler::shared::{Guard, Peer, ResourceType, Steps, fan_out, filled},
+    handler::shared::{Guard, ResourceType, Steps, fan_out, filled},
     wire::{
         ApiKey, ErrorCode, coverage, list_version,
         typed::{
@@ -40,9 +40,7 @@ pub(super) fn once(groups: &[StrBytes]) -> Vec<&str> {
 }
 
 pub(in crate::handler) async fn describe_groups(
-    broker: &Broker,
-    peer: &Peer,
-    version: i16,
+    Context { broker, peer, version, .. }: Context<'_>,
     request: DescribeGroupsRequest,
 ) -> DescribeGroupsResponse {
     let groups = once(&request.groups);
@@ -111,9 +109,7 @@ fn undescribed(version: i16, group: &str, error: ErrorCode, text: &str) -> Descr
 }
 
 pub(in crate::handler) async fn list_groups(
-    broker: &Broker,
-    peer: &Peer,
-    _version: i16,
+    Context { broker, peer, .. }: Context<'_>,
     request: ListGroupsRequest,
 ) -> ListGroupsResponse {
     let image = broker.image();
@@ -199,9 +195,7 @@ fn unlisted(error: ErrorCode) -> ListGroupsResponse {
 }
 
 pub(in crate::handler) async fn delete_groups(
-    broker: &Broker,
-    _peer: &Peer,
-    _version: i16,
+    Context { broker, .. }: Context<'_>,
     request: DeleteGroupsRequest,
 ) -> DeleteGroupsResponse {
     let groups = once(&request.groups_names);

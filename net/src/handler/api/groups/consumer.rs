@@ -13,7 +13,9 @@ use millrace_engine::{
     meta::{Feature, Image},
 };
 
-use super::{Broker, admin::once, ask, code_of_group_refusal, gather::gather, not_found, text};
+use super::{
+    Broker, Context, admin::once, ask, code_of_group_refusal, gather::gather, not_found, text,
+};
 use crate::{
     handler::shared::{Guard, Peer, ResourceType, Steps, call, filled},
     wire::{
@@ -185,9 +187,7 @@ fn refused(error: ErrorCode, text: &str) -> ConsumerGroupHeartbeatResponse {
 }
 
 pub(in crate::handler) async fn consumer_group_describe(
-    broker: &Broker,
-    peer: &Peer,
-    _version: i16,
+    Context { broker, peer, .. }: Context<'_>,
     request: ConsumerGroupDescribeRequest,
 ) -> ConsumerGroupDescribeResponse {
     let groups = once(&request.group_ids);

@@ -2,9 +2,9 @@
 
 use millrace_engine::group::call::{Call, GroupResponse, Leave, Leaver, Refusal};
 
-use super::{Broker, ask_in_order, caller, code_for_member, code_of, text};
+use super::{Context, ask_in_order, caller, code_for_member, code_of, text};
 use crate::{
-    handler::shared::{Peer, filled},
+    handler::shared::filled,
     wire::{
         ErrorCode,
         typed::{
@@ -18,9 +18,7 @@ use crate::{
 const MANY_LEAVE_SINCE: i16 = 3;
 
 pub(in crate::handler) async fn heartbeat(
-    broker: &Broker,
-    peer: &Peer,
-    _version: i16,
+    Context { broker, peer, .. }: Context<'_>,
     request: HeartbeatRequest,
 ) -> HeartbeatResponse {
     let instance_id = request.group_instance_id.as_ref();
@@ -35,9 +33,7 @@ pub(in crate::handler) async fn heartbeat(
 }
 
 pub(in crate::handler) async fn leave_group(
-    broker: &Broker,
-    peer: &Peer,
-    version: i16,
+    Context { broker, peer, version, .. }: Context<'_>,
     request: LeaveGroupRequest,
 ) -> LeaveGroupResponse {
     let members: Vec<Leaver> = if version < MANY_LEAVE_SINCE {

@@ -43,7 +43,7 @@ pub(in crate::handler) use self::{
     txn_offset_commit::txn_offset_commit,
 };
 use crate::{
-    handler::shared::{Broker, Peer, errors::code_of_group_refusal},
+    handler::shared::{Broker, Context, Peer, errors::code_of_group_refusal},
     wire::{
         ErrorCode,
         mirror::COPYING_CLIENT_SUFFIX,

@@ -7,8 +7,8 @@ use millrace_engine::group::call::{
 };
 
 use super::{
-    Broker, OffsetWriter, Peer, ask_in_order, caller, code_of, code_of_group_refusal, name_of,
-    topic_of,
+    Broker, Context, OffsetWriter, Peer, ask_in_order, caller, code_of, code_of_group_refusal,
+    name_of, topic_of,
 };
 use crate::{
     handler::shared::filled,
@@ -38,12 +38,10 @@ const EPOCHS_SINCE: i16 = 9;
 const BY_NAME: i16 = 0;
 
 pub(in crate::handler) async fn offset_commit(
-    broker: &Broker,
-    peer: &Peer,
-    writer: OffsetWriter,
-    version: i16,
+    Context { broker, peer, version, client_id, .. }: Context<'_>,
     request: OffsetCommitRequest,
 ) -> OffsetCommitResponse {
+    let writer = OffsetWriter::of(client_id);
     let image = broker.image();
     let known = |topic: &OffsetCommitRequestTopic, partition: i32| {
         let topic = topic_of(&image, version, &topic.name, topic.topic_id)?;
@@ -130,12 +128,10 @@ async fn commit(
 }
 
 pub(in crate::handler) async fn offset_delete(
-    broker: &Broker,
-    peer: &Peer,
-    writer: OffsetWriter,
-    _version: i16,
+    Context { broker, peer, client_id, .. }: Context<'_>,
     request: OffsetDeleteRequest,
 ) -> OffsetDeleteResponse {
+    let writer = OffsetWriter::of(client_id);
     let image = broker.image();
     let known = |topic: &OffsetDeleteRequestTopic, partition: i32| {
         let topic = topic_of(&image, BY_NAME, &topic.name, Uuid::default())?;

@@ -12,12 +12,12 @@ use millrace_engine::{
 };
 
 use super::{
-    Broker, TOPIC_IDS_SINCE, ask_when_ready, code_of_group_refusal,
+    Broker, Context, TOPIC_IDS_SINCE, ask_when_ready, code_of_group_refusal,
     gather::{Weighed, gather},
     topic_of,
 };
 use crate::{
-    handler::shared::{Peer, filled, wide_responses::on_pool},
+    handler::shared::{filled, wide_responses::on_pool},
     limits::ENCODED_IN_PLACE_BYTES,
     wire::{
         ErrorCode,
@@ -43,9 +43,7 @@ pub(in crate::handler) const MANY_GROUPS_SINCE: i16 = 8;
 type Judged = (Committed, bool);
 
 pub(in crate::handler) async fn offset_fetch(
-    broker: &Broker,
-    _peer: &Peer,
-    version: i16,
+    Context { broker, version, .. }: Context<'_>,
     request: OffsetFetchRequest,
 ) -> OffsetFetchResponse {
     let call = if request.require_stable { Call::FetchStableOffsets } else { Call::FetchOffsets };

@@ -13,7 +13,7 @@ use millrace_engine::{
 };
 
 use super::{
-    Broker,
+    Broker, Context,
     admin::once,
     code_of_group_refusal,
     gather::{TOPIC_NAME_BYTES, Weighed, gather},
@@ -157,9 +157,7 @@ fn accepted(response: HeartbeatResponse) -> ShareGroupHeartbeatResponse {
 }
 
 pub(in crate::handler) async fn share_group_describe(
-    broker: &Broker,
-    peer: &Peer,
-    _version: i16,
+    Context { broker, peer, .. }: Context<'_>,
     request: ShareGroupDescribeRequest,
 ) -> ShareGroupDescribeResponse {
     let ids = once(&request.group_ids);

@@ -15,12 +15,12 @@ use millrace_engine::{
 };
 
 use super::{
-    Broker, OffsetWriter,
+    Broker, Context, OffsetWriter,
     gather::{Weighed, gather},
     share::{Failed, ask_share, failed, gathered},
 };
 use crate::{
-    handler::shared::{Peer, Steps, fan_out, filled},
+    handler::shared::{Steps, fan_out, filled},
     wire::{
         ErrorCode, queues,
         typed::{
@@ -79,9 +79,7 @@ fn unknown(text: &str) -> Failed {
 }
 
 pub(in crate::handler) async fn describe_share_group_offsets(
-    broker: &Broker,
-    _peer: &Peer,
-    version: i16,
+    Context { broker, version, .. }: Context<'_>,
     request: DescribeShareGroupOffsetsRequest,
 ) -> DescribeShareGroupOffsetsResponse {
     let image = &*broker.image();
@@ -185,12 +183,10 @@ fn described(
 }
 
 pub(in crate::handler) async fn alter_share_group_offsets(
-    broker: &Broker,
-    _peer: &Peer,
-    writer: OffsetWriter,
-    _version: i16,
+    Context { broker, client_id, .. }: Context<'_>,
     request: AlterShareGroupOffsetsRequest,
 ) -> AlterShareGroupOffsetsResponse {
+    let writer = OffsetWriter::of(client_id);
     let (image, unknown) = (broker.image(), unknown(NO_PARTITION));
     let mut reset = filled!(ResetOffsets { group: request.group_id.to_string() });
     let topics = request.topics.iter().map(|topic| {
@@ -223,12 +219,10 @@ pub(in crate::handler) async fn alter_share_group_offsets(
 }
 
 pub(in crate::handler) async fn delete_share_group_offsets(
-    broker: &Broker,
-    _peer: &Peer,
-    writer: OffsetWriter,
-    _version: i16,
+    Context { broker, client_id, .. }: Context<'_>,
     request: DeleteShareGroupOffsetsRequest,
 ) -> DeleteShareGroupOffsetsResponse {
+    let writer = OffsetWriter::of(client_id);
     let image = broker.image();
     let topics = request.topics.iter().map(|it| id_of(&image, &it.topic_name)).collect();
     let delete = filled!(DeleteOffsets { group: request.group_id.to_string(), topics: topics });

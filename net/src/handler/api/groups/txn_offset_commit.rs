@@ -6,7 +6,7 @@ use millrace_engine::{
     types::{ProducerId, ProducerIdAndEpoch},
 };
 
-use super::{Broker, caller, code_of, code_of_group_refusal, name_of, topic_of};
+use super::{Broker, Context, caller, code_of, code_of_group_refusal, name_of, topic_of};
 use crate::{
     handler::shared::{Peer, errors::code_of_failure, filled, request_order::Step},
     wire::{
@@ -25,9 +25,7 @@ const ABORTABLE_SINCE: i16 = 4;
 const ADDS_PARTITION_SINCE: i16 = 5;
 
 pub(in crate::handler) async fn txn_offset_commit(
-    broker: &Broker,
-    peer: &Peer,
-    version: i16,
+    Context { broker, peer, version, .. }: Context<'_>,
     request: TxnOffsetCommitRequest,
 ) -> TxnOffsetCommitResponse {
     let image = broker.image();

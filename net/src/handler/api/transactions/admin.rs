@@ -16,7 +16,7 @@ use millrace_engine::{
 use super::{ask, code_of};
 use crate::{
     handler::shared::{
-        Broker, Guard, Operation, Peer, ResourceType, Steps, errors::code_of_failure,
+        Broker, Context, Guard, Operation, Peer, ResourceType, Steps, errors::code_of_failure,
         fan_out::by_topic, filled,
     },
     limits::DESCRIBED_BYTES_MAX,
@@ -43,9 +43,7 @@ use crate::{
 const TRANSIENT_STATES: [&str; 2] = ["Dead", "PrepareEpochFence"];
 
 pub(in crate::handler) async fn describe_transactions(
-    broker: &Broker,
-    _peer: &Peer,
-    _version: i16,
+    Context { broker, .. }: Context<'_>,
     request: DescribeTransactionsRequest,
 ) -> DescribeTransactionsResponse {
     let (mut states, mut bytes) = (Vec::new(), 0);
@@ -93,9 +91,7 @@ fn described(summary: &Summary, partitions: &BTreeSet<Partition>) -> Described {
 }
 
 pub(in crate::handler) async fn list_transactions(
-    broker: &Broker,
-    peer: &Peer,
-    version: i16,
+    Context { broker, peer, version, .. }: Context<'_>,
     request: ListTransactionsRequest,
 ) -> EncodedList<ListTransactionsResponse> {
     let is_unknown = |name: &&StrBytes| {
@@ -183,9 +179,7 @@ fn listing(summary: &Summary) -> Listed {
 
 /// Coordinators use the peer protocol, so this API only lets an operator abort a transaction.
 pub(in crate::handler) async fn write_txn_markers(
-    broker: &Broker,
-    _peer: &Peer,
-    _version: i16,
+    Context { broker, .. }: Context<'_>,
     request: WriteTxnMarkersRequest,
 ) -> WriteTxnMarkersResponse {
     let mut results = Vec::new();

@@ -14,7 +14,7 @@ use millrace_engine::{
 use super::{ask, code_of};
 use crate::{
     handler::shared::{
-        Broker, Peer, filled, internal_topics::is_internal, producer_ids::next_id,
+        Broker, Context, Peer, filled, internal_topics::is_internal, producer_ids::next_id,
         request_order::Step,
     },
     wire::{
@@ -86,9 +86,7 @@ pub(in crate::handler) async fn init_producer(
 }
 
 pub(in crate::handler) async fn add_partitions_to_txn(
-    broker: &Broker,
-    peer: &Peer,
-    version: i16,
+    Context { broker, peer, version, .. }: Context<'_>,
     request: AddPartitionsToTxnRequest,
 ) -> AddPartitionsToTxnResponse {
     let (image, topics) = (broker.image(), &request.v3_and_below_topics);
@@ -133,9 +131,7 @@ pub(in crate::handler) async fn add_partitions_to_txn(
 }
 
 pub(in crate::handler) async fn add_offsets_to_txn(
-    broker: &Broker,
-    peer: &Peer,
-    version: i16,
+    Context { broker, peer, version, .. }: Context<'_>,
     request: AddOffsetsToTxnRequest,
 ) -> AddOffsetsToTxnResponse {
     let added = async {
@@ -152,9 +148,7 @@ pub(in crate::handler) async fn add_offsets_to_txn(
 }
 
 pub(in crate::handler) async fn end_txn(
-    broker: &Broker,
-    peer: &Peer,
-    version: i16,
+    Context { broker, peer, version, .. }: Context<'_>,
     request: EndTxnRequest,
 ) -> EndTxnResponse {
     let bumps_epoch = version >= EPOCH_BUMP_SINCE;

@@ -15,7 +15,7 @@ use crate::{
             gather::{Weighed, gather},
             not_found,
         },
-        shared::{Broker, Guard, Peer, ResourceType, Steps, errors::code_of_group_refusal, filled},
+        shared::{Context, Guard, ResourceType, Steps, errors::code_of_group_refusal, filled},
     },
     wire::{
         ApiKey, ErrorCode,
@@ -33,9 +33,7 @@ impl Weighed for streams::DescribedGroup {
 }
 
 pub(in crate::handler) async fn describe(
-    broker: &Broker,
-    peer: &Peer,
-    _version: i16,
+    Context { broker, peer, .. }: Context<'_>,
     request: StreamsGroupDescribeRequest,
 ) -> StreamsGroupDescribeResponse {
     let (ids, is_served) = (once(&request.group_ids), is_served(broker));
