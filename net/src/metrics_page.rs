@@ -1,7 +1,7 @@
 //! A Prometheus endpoint for a program that is no broker, such as the benchmark.
 
 use std::{
-    fmt, io,
+    io,
     net::{SocketAddr, TcpListener},
     sync::Arc,
 };
@@ -40,11 +40,5 @@ impl MetricsPage {
     #[must_use]
     pub fn address(&self) -> SocketAddr {
         self.0.address()
-    }
-}
-
-impl fmt::Debug for MetricsPage {
-    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(out, "MetricsPage({})", self.address())
     }
 }

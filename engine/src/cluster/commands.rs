@@ -14,7 +14,7 @@ use super::{
 };
 use crate::{
     limits::{COMMAND_TIMEOUT, CONTROLLER_RETRY},
-    meta::{self, Outcome, Planner, Record, Refusal, writer::Submission},
+    meta::{Outcome, Planner, Record, Refusal, writer::Submission},
     peer::control::ControllerRequest,
     types::{NodeId, TopicId},
 };
@@ -82,20 +82,12 @@ impl Commands {
                 submission.answer(Err(refusal));
                 continue;
             }
-            let answer = submission.plan(&mut planner, || Ok(self.random_topic_id()));
+            let answer =
+                submission.plan(&mut planner, || Ok(TopicId(self.node.runtime().random_uuid())));
             planned.push((submission, answer));
         }
         let (_, records) = planner.finish();
         (planned, records)
-    }
-
-    fn random_topic_id(&self) -> TopicId {
-        let random = || u128::from(self.node.runtime().random());
-        loop {
-            if let Some(id) = meta::uuid((random() << 64 | random()).to_be_bytes()) {
-                return TopicId(id);
-            }
-        }
     }
 
     async fn commit(&self, records: &[Record]) -> Fate {

@@ -15,7 +15,6 @@ use crate::{
     config::Founding,
     error::{Error, Kind},
     limits::{FOUNDING_DELAY, FOUNDING_STAGGER, LOCAL_FOUNDING_DELAY},
-    meta,
     peer::control::{Heartbeat, ORIGIN_LEVEL},
     types::uuid_text,
 };
@@ -56,7 +55,9 @@ impl Founder {
             self.is_due().then(|| formatted.unwrap_or_else(|| self.node.peers().own()))
         });
         let Some(known) = known else { return };
-        let id = known.cluster().map_or_else(|| self.random_id(), str::to_owned);
+        let id = known
+            .cluster()
+            .map_or_else(|| uuid_text(&self.node.runtime().random_uuid()), str::to_owned);
         self.node.peers().update_own(|own| own.set_cluster(&id, None));
         self.node.runtime().notify();
     }
@@ -151,15 +152,6 @@ impl Founder {
             members.iter().filter(|it| it.cluster_id == seed.cluster_id).count() * 2 > members.len()
         };
         seeds.iter().filter(|it| it.is_usable).filter_map(member).find(is_in_most)
-    }
-
-    fn random_id(&self) -> String {
-        let random = || u128::from(self.node.runtime().random());
-        loop {
-            if let Some(id) = meta::uuid((random() << 64 | random()).to_be_bytes()) {
-                return uuid_text(&id);
-            }
-        }
     }
 }
 

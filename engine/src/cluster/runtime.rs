@@ -15,6 +15,7 @@ use crate::{
     io::{Env, link::LocalFuture, race},
     limits::CLOCK_STEP_MAX,
     log::Event,
+    meta,
 };
 
 trait Host {
@@ -121,6 +122,15 @@ impl Runtime {
 
     pub(super) fn random(&self) -> u64 {
         self.host.random()
+    }
+
+    pub(super) fn random_uuid(&self) -> [u8; 16] {
+        let random = || u128::from(self.random());
+        loop {
+            if let Some(id) = meta::uuid((random() << 64 | random()).to_be_bytes()) {
+                return id;
+            }
+        }
     }
 
     pub(super) async fn sleep(&self, duration: Duration) {

@@ -21,7 +21,6 @@ pub trait GroupRequest: Send + Sync + 'static {
     ) -> Result<Self::Response, Refusal>;
 
     /// Whether a member that gets this result gives up, instead of joining again.
-    #[doc(hidden)]
     fn stops_member(_result: &Result<Self::Response, Refusal>) -> bool
     where
         Self: Sized,

@@ -65,7 +65,12 @@ pub use self::{
         calls,
         connections::{Parcel, move_connection, next_moved_connection},
         fetch_watch::{FetchStatistics, FetchWatch, Pending},
-        limit_use, load, query, reads,
+        handovers::{Handover, Handovers},
+        limit_use, load,
+        ordered_calls::OrderedCall,
+        produce_group::ProduceGroup,
+        query, reads,
+        stored::until_stored,
     },
     background::{clock_record::keep_clock_record, scrubber::Scrubber},
     context::{disk_use::DiskUse, log_directory::LogDirectory},
@@ -79,7 +84,7 @@ pub use self::{
     messaging::{frame, message},
     partition::offline::OfflinePartitions,
     replication::{ControllerRequests, History, Loss, Replication, Vitals},
-    sync::{join, response_budget::ResponseBudget, signal},
+    sync::{admission, join, response_budget::ResponseBudget, semaphore, signal},
     tiering::{Tiering, TieringStop},
     values::{
         activity::Activity,
@@ -88,16 +93,6 @@ pub use self::{
         produce::{Claim, ClaimedBatch, Produced},
         tier::{TierActivity, TierOffset, TierSample},
     },
-};
-#[doc(hidden)]
-pub use self::{
-    api::{
-        handovers::{Handover, Handovers},
-        ordered_calls::OrderedCall,
-        produce_group::ProduceGroup,
-        stored::until_stored,
-    },
-    sync::{admission, semaphore},
 };
 pub use crate::{
     log::{ActiveProducer, CacheStatistics},

@@ -3,10 +3,7 @@
 //! Shard 0 serves as soon as it is ready itself, so a client's first command may be done before the
 //! start goes on behind the shards' own. Its image waits here; only the newest counts.
 
-use std::{
-    fmt,
-    sync::{Mutex, PoisonError},
-};
+use std::sync::{Mutex, PoisonError};
 
 type Deliver<T> = Box<dyn Fn(T) + Send>;
 
@@ -19,12 +16,6 @@ enum State<T> {
     /// Nowhere to go yet, with the newest of what came.
     Closed(Option<T>),
     Open(Deliver<T>),
-}
-
-impl<T> fmt::Debug for Route<T> {
-    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        out.write_str("Route")
-    }
 }
 
 impl<T> Default for Route<T> {

@@ -1,6 +1,6 @@
 //! A row of the table of APIs, and how a typed request is decoded, authorized and answered.
 
-use std::{future::Future, pin::Pin};
+use std::pin::Pin;
 
 use millrace_engine::{
     io::{

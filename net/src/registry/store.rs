@@ -201,9 +201,7 @@ impl Store {
             self.ids.insert(id, Registered { schema: first.schema.clone(), places });
         }
     }
-}
 
-impl Store {
     /// All subjects that have a version, even if it is soft-deleted.
     pub(super) fn subjects(&self) -> impl Iterator<Item = (&str, &Versions)> {
         self.subjects.iter().map(|(name, versions)| (name.as_str(), versions))

@@ -2,7 +2,6 @@
 
 use std::{
     cell::{Cell, OnceCell, RefCell},
-    fmt,
     sync::Arc,
 };
 
@@ -65,12 +64,6 @@ enum Stage {
 pub(crate) enum HandshakeError {
     Unexpected,
     UnsupportedMechanism,
-}
-
-impl fmt::Debug for Login {
-    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(out, "Login({:?}, {:?})", self.user(), self.stage.get())
-    }
 }
 
 impl Login {

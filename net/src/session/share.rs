@@ -6,7 +6,6 @@
 use std::{
     cell::RefCell,
     collections::{BTreeMap, BTreeSet},
-    fmt,
     rc::Rc,
     sync::{
         Arc,
@@ -158,11 +157,5 @@ impl ShareSessions {
     /// A ShareFetch response has been written to the connection.
     pub(crate) fn note_sent(&self) {
         self.receipt.take().inspect(Receipt::confirm);
-    }
-}
-
-impl fmt::Debug for ShareSessions {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.debug_set().entries(self.sessions.borrow().keys()).finish()
     }
 }

@@ -3,7 +3,7 @@
 //! They end with the connection. If the budget is spent, they end with the request, and the next
 //! fetch visits all its partitions.
 
-use std::{cell::Cell, fmt, rc::Rc};
+use std::{cell::Cell, rc::Rc};
 
 use millrace_engine::{io::runtime::RealEnv, shard::FetchWatch};
 
@@ -69,12 +69,6 @@ impl KeptWatches {
         let followed = watched.followed.as_ref();
         let own = followed.map_or(0, |it| it.terms.rack.len() + 4 * it.refused.capacity());
         self.0.set(budget.take(watched.watch.held_bytes() + own).map(|taken| (watched, taken)));
-    }
-}
-
-impl fmt::Debug for KeptWatches {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.write_str("KeptWatches")
     }
 }
 

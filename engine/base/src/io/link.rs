@@ -1,6 +1,6 @@
 //! Connections between nodes, as traits, so that a simulator can replace the network.
 
-use std::{future::Future, io, pin::Pin, rc::Rc, time::Duration};
+use std::{io, pin::Pin, rc::Rc, time::Duration};
 
 use super::{
     buf::{Chain, Slice},

@@ -9,7 +9,6 @@
 use std::{
     cell::{Cell, RefCell},
     collections::VecDeque,
-    fmt,
     future::poll_fn,
     rc::Rc,
     sync::{
@@ -116,12 +115,6 @@ struct MeshEnd<M> {
 impl<M: Send> Clone for Mesh<M> {
     fn clone(&self) -> Self {
         Self { end: self.end.clone() }
-    }
-}
-
-impl<M: Send> fmt::Debug for Mesh<M> {
-    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(out, "Mesh(shard {} of {})", self.end.me, self.end.fabric.ports.len())
     }
 }
 
@@ -253,12 +246,6 @@ pub struct Remote<M: Send> {
 impl<M: Send> Clone for Remote<M> {
     fn clone(&self) -> Self {
         Self { fabric: self.fabric.clone() }
-    }
-}
-
-impl<M: Send> fmt::Debug for Remote<M> {
-    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(out, "Remote({} shards)", self.fabric.ports.len())
     }
 }
 

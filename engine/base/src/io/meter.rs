@@ -9,7 +9,6 @@ pub mod turns;
 
 use std::{
     cell::{Cell, RefCell},
-    fmt,
     sync::{
         Arc,
         atomic::{AtomicU64, Ordering::Relaxed},
@@ -197,12 +196,6 @@ pub struct Metering {
     /// What the meter said when slow flushes were last asked for, and the longest flush since.
     asked: Cell<Reading>,
     longest_ns: Cell<u64>,
-}
-
-impl fmt::Debug for Metering {
-    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.meter.fmt(out)
-    }
 }
 
 impl Metering {

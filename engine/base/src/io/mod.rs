@@ -64,7 +64,6 @@ mod sys;
 pub mod topology;
 
 use std::{
-    future::Future,
     io,
     path::{Path, PathBuf},
     time::Duration,

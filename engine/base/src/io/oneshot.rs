@@ -6,7 +6,6 @@
 
 use std::{
     fmt,
-    future::Future,
     pin::Pin,
     sync::{Arc, Mutex, MutexGuard, PoisonError},
     task::{Context, Poll, Waker},
@@ -112,12 +111,6 @@ pub struct Receiver<T: Send> {
     cell: Arc<Mutex<Cell<T>>>,
     /// Key among the waits of the shard that polls.
     seat: Option<usize>,
-}
-
-impl<T: Send> fmt::Debug for Receiver<T> {
-    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        out.write_str("Receiver")
-    }
 }
 
 impl<T: Send> Receiver<T> {

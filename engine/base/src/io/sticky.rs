@@ -6,7 +6,6 @@
 //! else's flush failed fails too: the device may have lost it and said so to that flush only.
 
 use std::{
-    future::Future,
     io,
     path::{Path, PathBuf},
     rc::Rc,
@@ -23,7 +22,7 @@ use super::{
 use crate::planted::{Bug, is_planted};
 
 /// A disk that obeys the health of its file system; clones are the same disk.
-#[derive(Clone, Debug)]
+#[derive(Clone)]
 pub struct StickyDisk<D> {
     disk: D,
     health: Rc<DiskHealth>,
@@ -32,7 +31,7 @@ pub struct StickyDisk<D> {
 }
 
 /// An open file of a [`StickyDisk`].
-#[derive(Clone, Debug)]
+#[derive(Clone)]
 pub struct StickyFile<F> {
     file: F,
     path: Rc<Path>,

@@ -5,7 +5,6 @@ use std::{
     cell::{Cell, Ref, RefCell, RefMut},
     collections::VecDeque,
     fmt,
-    future::Future,
     ops::{Deref, DerefMut},
     pin::{Pin, pin},
     rc::Rc,

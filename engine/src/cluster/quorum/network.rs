@@ -3,7 +3,6 @@
 use std::{
     cell::{OnceCell, RefCell},
     collections::BTreeMap,
-    future::Future,
     pin::pin,
     rc::Rc,
     time::Duration,

@@ -108,7 +108,6 @@ impl QuorumRecovery {
     ///
     /// # Errors
     /// The bytes are corrupt.
-    #[doc(hidden)]
     pub fn rewrite(file: &[u8], node: NodeId, address: String) -> Result<Vec<u8>> {
         let empty = State::replicated(Arc::default(), "simulated", node);
         recovered_file(file, &Found::replay(empty, records_of(file)?)?, address)

@@ -2,7 +2,6 @@
 //! they find the node's runtime in a thread-local variable.
 
 use std::{
-    future::Future,
     ops::{Add, AddAssign, Sub, SubAssign},
     pin::Pin,
     task::{Context, Poll},

@@ -58,7 +58,6 @@ impl<T> Join<T> {
     }
 
     /// Keeps `guard` until every slot has its answer or the join is dropped.
-    #[doc(hidden)]
     pub fn hold(&self, guard: Rc<dyn Any>) {
         self.shared.guard.set((self.shared.remaining.get() > 0).then_some(guard));
     }

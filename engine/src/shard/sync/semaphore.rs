@@ -151,7 +151,6 @@ impl Drop for Waiter<'_> {
 #[cfg(test)]
 mod tests {
     use std::{
-        future::Future,
         pin::{Pin, pin},
         sync::{
             Arc,

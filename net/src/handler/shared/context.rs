@@ -117,7 +117,7 @@ pub(crate) struct Settings {
 }
 
 /// Who is asking, and through which listener.
-#[derive(Clone, Debug)]
+#[derive(Clone)]
 pub(crate) struct Peer {
     /// Index of the listener that the client came through.
     pub(crate) listener: usize,

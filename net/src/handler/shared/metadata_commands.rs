@@ -1,6 +1,6 @@
 //! Submits commands to the metadata writer, and waits for them until the timeout of the request.
 
-use std::{future::Future, sync::atomic::Ordering, time::Duration};
+use std::{sync::atomic::Ordering, time::Duration};
 
 use millrace_engine::{
     io::{Clock, oneshot, race},

@@ -1,6 +1,6 @@
 //! The `timeout.ms` of a Produce request: how long its response waits for `acks`.
 
-use std::{cell::Cell, future::Future};
+use std::cell::Cell;
 
 use millrace_engine::{io::race, shard::signal::Signal};
 

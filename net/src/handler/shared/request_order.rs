@@ -1,6 +1,6 @@
 //! What the requests of one connection tell each other, so that a wait of one holds up no other.
 
-use std::{cell::RefCell, fmt, rc::Rc};
+use std::{cell::RefCell, rc::Rc};
 
 use millrace_engine::shard::signal::Signal;
 
@@ -56,12 +56,6 @@ impl Drop for StepInProgress<'_> {
         let at = steps.iter().position(|it| it.0 == self.id).expect("it was added at its start");
         steps.swap_remove(at);
         self.order.step_ended.fire();
-    }
-}
-
-impl fmt::Debug for RequestOrder {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.debug_list().entries(self.steps.borrow().iter().map(|it| &it.0)).finish()
     }
 }
 

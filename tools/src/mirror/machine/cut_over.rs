@@ -14,7 +14,7 @@ use super::{
     Action, Halt, Machine, REPEATS_MAX, Verdict, await_idle_groups, await_transactions, awaits,
     behind, final_ends,
     groups::{self, Reconciled, Rules, reconcile, with_settings},
-    listed, poll, reads, refuse, replicated_ends,
+    listed, reads, refuse, replicated_ends,
     requests::{
         Facts,
         Query::{self, *},
@@ -173,17 +173,10 @@ pub(crate) struct CutOver {
 impl Machine for CutOver {
     fn advance(&mut self, result: Result<Facts, String>, now: Duration) -> Action {
         self.now = now;
-        let cause = match result.map_err(Halt::Fail).and_then(|facts| self.decide(&facts)) {
-            Ok(action) => return action,
-            Err(Halt::Fail(cause)) => cause,
-            Err(Halt::Wait(awaited)) => {
-                match poll(&mut self.waiting, (&awaited, self.phase.queries()), now) {
-                    Ok(action) => return action,
-                    Err(cause) => cause,
-                }
-            }
-        };
-        self.fail(cause)
+        let verdict = result.map_err(Halt::Fail).and_then(|facts| self.decide(&facts));
+        let action =
+            verdict.or_else(|halt| halt.poll(&mut self.waiting, self.phase.queries(), now));
+        action.unwrap_or_else(|cause| self.fail(cause))
     }
 }
 

@@ -79,6 +79,23 @@ enum Halt {
     Fail(String),
 }
 
+impl Halt {
+    /// The requests that read `queries` again after a pause. A wait fails at the timeout.
+    fn poll(
+        self,
+        waiting: &mut Waiting,
+        queries: &[Query],
+        now: Duration,
+    ) -> Result<Action, String> {
+        let (line, pause) = match self {
+            Self::Wait(awaited) => waiting.pause(&awaited, now)?,
+            Self::Fail(cause) => return Err(cause),
+        };
+        let pause = line.map(Request::Say).into_iter().chain([Request::Sleep(pause)]);
+        Ok(Action::Perform(pause.chain(reads(queries)).collect()))
+    }
+}
+
 type Verdict<T = ()> = Result<T, Halt>;
 
 /// Waits for `what` if there are any `names`.
@@ -89,17 +106,6 @@ fn awaits(what: &str, names: impl IntoIterator<Item = impl ToString>) -> Verdict
 /// Fails with `what` if there are any `names`.
 fn refuse(what: &str, names: impl IntoIterator<Item = impl ToString>) -> Verdict {
     none_of(what, names).map_err(Halt::Fail)
-}
-
-/// The requests that read `queries` again after a pause. Fails at the timeout.
-fn poll(
-    waiting: &mut Waiting,
-    (awaited, queries): (&str, &[Query]),
-    now: Duration,
-) -> Result<Action, String> {
-    let (line, pause) = waiting.pause(awaited, now)?;
-    let pause = line.map(Request::Say).into_iter().chain([Request::Sleep(pause)]);
-    Ok(Action::Perform(pause.chain(reads(queries)).collect()))
 }
 
 /// An indented line for each of `lines`.

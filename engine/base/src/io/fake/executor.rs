@@ -6,7 +6,6 @@
 use std::{
     cell::{Cell, RefCell},
     collections::BTreeMap,
-    future::Future,
     pin::Pin,
     rc::Rc,
     sync::{Arc, Mutex, PoisonError},

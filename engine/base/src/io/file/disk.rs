@@ -6,7 +6,6 @@
 )]
 
 use std::{
-    fmt,
     fs::{self, File, OpenOptions},
     future::poll_fn,
     io::{self, Read, Write},
@@ -59,12 +58,6 @@ pub(super) struct Shared {
     dir: PathBuf,
     pub(super) flush_handle: Arc<OwnedFd>,
     pub(super) zeros: Zeros,
-}
-
-impl fmt::Debug for RealDisk {
-    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(out, "RealDisk({}, {})", self.shared.dir.display(), self.describe())
-    }
 }
 
 impl RealDisk {

@@ -6,7 +6,6 @@
 
 use std::{
     cell::RefCell,
-    fmt,
     future::poll_fn,
     io,
     net::{SocketAddr, TcpListener, TcpStream},
@@ -175,12 +174,6 @@ struct State {
     armed: Option<Key>,
     stopped: bool,
     waker: Option<Waker>,
-}
-
-impl fmt::Debug for Acceptor {
-    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(out, "Acceptor({})", self.socket.as_raw_fd())
-    }
 }
 
 impl Acceptor {

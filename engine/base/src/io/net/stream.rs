@@ -9,7 +9,6 @@
 use std::{
     cell::{Cell, RefCell},
     collections::VecDeque,
-    fmt,
     future::poll_fn,
     io,
     net::SocketAddr,
@@ -41,12 +40,6 @@ const UNREAD_BYTES_MAX: usize = RECEIVE_BUFFERS_PER_CONNECTION * RECEIVE_BUFFER_
 /// An open connection; belongs to the shard it was attached on. Dropping it closes it.
 pub struct Stream {
     socket: Rc<Socket>,
-}
-
-impl fmt::Debug for Stream {
-    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(out, "Stream({} -> {})", self.socket.local, self.socket.peer)
-    }
 }
 
 impl Stream {

@@ -11,7 +11,6 @@
 //! A failing ring is beyond repair and ends the process.
 
 use std::{
-    future::Future,
     hint::spin_loop,
     pin::Pin,
     rc::Rc,

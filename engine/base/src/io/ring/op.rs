@@ -4,7 +4,6 @@
 //! the slot to the ring, so that no buffer or descriptor goes away under the kernel.
 
 use std::{
-    future::Future,
     io,
     os::fd::{AsRawFd, OwnedFd},
     pin::Pin,

@@ -2,7 +2,6 @@
 
 use std::{
     cell::RefCell,
-    fmt,
     future::{Future, poll_fn},
     rc::Rc,
     sync::{
@@ -46,12 +45,6 @@ struct World {
 struct Random {
     bytes: [u8; RANDOM_BYTES],
     used: usize,
-}
-
-impl fmt::Debug for RealEnv {
-    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(out, "RealEnv(shard {})", self.world.local.port.shard)
-    }
 }
 
 impl RealEnv {

@@ -4,7 +4,7 @@
 //! Invariant: the shard blocks only while no task is runnable, and whoever makes one runnable from
 //! another thread notifies the port afterwards.
 
-use std::{cell::Cell, future::Future, rc::Rc};
+use std::{cell::Cell, rc::Rc};
 
 use super::{
     RealEnv, Remote, ShardContext,

@@ -18,7 +18,6 @@ pub(super) mod tasks;
 
 use std::{
     fmt,
-    future::Future,
     sync::{Arc, mpsc},
     thread,
 };
@@ -129,7 +128,6 @@ impl RuntimeOptions {
 }
 
 /// What the main task of a shard is given.
-#[derive(Debug)]
 pub struct ShardContext<M: Send> {
     /// This shard.
     pub id: ShardId,

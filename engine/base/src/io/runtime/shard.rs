@@ -1,7 +1,6 @@
 //! The life of one shard's thread.
 
 use std::{
-    future::Future,
     rc::Rc,
     sync::{Arc, mpsc},
 };

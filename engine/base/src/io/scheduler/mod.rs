@@ -183,12 +183,6 @@ pub struct Scheduler {
     next_note_ns: Cell<u64>,
 }
 
-impl fmt::Debug for Scheduler {
-    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.device.fmt(out)
-    }
-}
-
 impl Scheduler {
     pub(super) fn new(device: Arc<Device>, meter: Arc<Meter>, clock: impl Clock + 'static) -> Self {
         let clock = Rc::new(clock);

@@ -4,8 +4,6 @@
 //! Each result is counted when it arrives. A small response never waits. Only one large response is
 //! built at a time, and it is cut off at its size limit.
 
-use std::future::Future;
-
 use millrace_engine::{
     group::call::{
         Committed, Described, DescribedMember, GroupResponse, Listing, Refusal,

@@ -174,9 +174,7 @@ impl Started {
             join: Join::new(count),
         }
     }
-}
 
-impl Started {
     /// The acks asked for; what means nothing is answered as all.
     fn acks(&self) -> i8 {
         self.acks.unwrap_or(-1)
