@@ -10,8 +10,9 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use criterion::{BatchSize, Criterion, criterion_group, criterion_main};
 use millrace_engine::{
+    config::GroupSettings,
     group::{
-        Actions, Coordinator, GroupTimes, KnownTopic, Memory, Now, Settings, Ticket, Topics, Work,
+        Actions, Coordinator, KnownTopic, Memory, Now, Settings, Ticket, Topics, Work,
         assignor::Assignment,
         call::{Call, consumer::HeartbeatRequest},
     },
@@ -78,7 +79,7 @@ impl Topics for Cluster {
         self.by_name.keys().cloned().collect()
     }
 
-    fn times_of(&self, _: &str) -> Option<GroupTimes> {
+    fn times_of(&self, _: &str) -> Option<GroupSettings> {
         None
     }
 }

@@ -53,6 +53,13 @@ impl Table {
         self.print_lines(output)
     }
 
+    /// As [`Table::print_lines`], if it is all that a command prints.
+    pub(crate) fn print_alone(&self) -> Outcome {
+        let mut output = Output::new();
+        self.print_lines(&mut output)?;
+        output.flush()
+    }
+
     /// Prints it without the empty line in front.
     pub(crate) fn print_lines(&self, output: &mut Output) -> Outcome {
         self.lines().iter().try_for_each(|line| output.line(line))

@@ -124,9 +124,7 @@ impl List {
         for it in found {
             table.row(vec![it.user, it.mechanism.name().to_owned(), it.iterations.to_string()]);
         }
-        let mut output = Output::new();
-        table.print_lines(&mut output)?;
-        output.flush()
+        table.print_alone()
     }
 }
 

@@ -39,6 +39,16 @@ pub const IDENTITY_FILE_NAME: &str = "millrace.meta";
 /// A log directory has this file once it has been online in a cluster.
 pub const RUN_FILE_NAME: &str = "millrace.run";
 
+/// The clock of a batch's timestamps (bit 3 of its attributes, and `message.timestamp.type`).
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+pub enum TimestampType {
+    /// Each record carries its producer's time.
+    #[default]
+    CreateTime,
+    /// Every record has the batch's maximum timestamp: the broker's time of append.
+    LogAppendTime,
+}
+
 /// A map whose keys no client chooses freely, such as the IDs of partitions that exist. Its hash is
 /// fast and has no random key, so that a simulation is repeatable.
 pub type IdMap<K, V> = rustc_hash::FxHashMap<K, V>;

@@ -5,10 +5,10 @@ use super::{
     call::{GroupResponse, Refusal},
     memory::Memory,
     pace::Pace,
-    topics::{GroupTimes, View},
+    topics::View,
 };
 use crate::{
-    config::{CoordinatorConfig as Settings, GroupValues},
+    config::{CoordinatorConfig as Settings, GroupSettings, GroupValues},
     coordination::{Now, Ticket},
 };
 
@@ -24,8 +24,8 @@ pub(super) struct Context<'a> {
 
 impl Context<'_> {
     /// The timeouts of a group of the consumer protocol: its own if set, else the broker's.
-    pub(super) fn times_of(&self, group: &str) -> GroupTimes {
-        let of_all = || GroupTimes {
+    pub(super) fn times_of(&self, group: &str) -> GroupSettings {
+        let of_all = || GroupSettings {
             session_timeout_ms: self.settings.consumer.session_timeout_ms,
             heartbeat_interval_ms: self.settings.consumer.heartbeat_interval_ms,
         };

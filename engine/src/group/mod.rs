@@ -43,7 +43,7 @@ pub use self::{
     memory::Memory,
     request::{GroupExists, GroupRequest},
     state::State,
-    topics::{GroupTimes, KnownTopic, Topics},
+    topics::{KnownTopic, Topics},
     work::{Done, Work, search::matcher},
 };
 pub use crate::{

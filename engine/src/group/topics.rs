@@ -8,7 +8,7 @@ use std::{fmt::Debug, sync::Arc};
 
 use twox_hash::XxHash3_64;
 
-use crate::{acl::Identity, types::TopicId};
+use crate::{acl::Identity, config::GroupSettings, types::TopicId};
 
 /// A topic that there is.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -19,15 +19,6 @@ pub struct KnownTopic {
     pub id: TopicId,
     /// How many partitions it has.
     pub partitions: i32,
-}
-
-/// How often the members of one group of the consumer protocol are to be heard of.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct GroupTimes {
-    /// `consumer.session.timeout.ms`: how long a silent member is kept.
-    pub(crate) session_timeout_ms: i32,
-    /// `consumer.heartbeat.interval.ms`: how often members are asked to speak.
-    pub(crate) heartbeat_interval_ms: i32,
 }
 
 /// The topics of the cluster at one time, and what was set for single groups by then.
@@ -50,7 +41,7 @@ pub trait Topics: Debug + Send + Sync {
     }
 
     /// The times of a group that has some of its own; `None` where those of all groups hold.
-    fn times_of(&self, group: &str) -> Option<GroupTimes>;
+    fn times_of(&self, group: &str) -> Option<GroupSettings>;
 
     /// The value for `group` of a numeric group or broker setting. `None` stands for the default.
     fn setting(&self, _group: &str, _name: &str) -> Option<i32> {
@@ -101,7 +92,7 @@ impl View {
         self.topics.as_ref()?.by_id(id)
     }
 
-    pub(super) fn times_of(&self, group: &str) -> Option<GroupTimes> {
+    pub(super) fn times_of(&self, group: &str) -> Option<GroupSettings> {
         self.topics.as_ref()?.times_of(group)
     }
 
@@ -174,7 +165,7 @@ mod tests {
             Vec::new()
         }
 
-        fn times_of(&self, _: &str) -> Option<GroupTimes> {
+        fn times_of(&self, _: &str) -> Option<GroupSettings> {
             None
         }
     }

@@ -16,7 +16,7 @@ use millrace_engine::{
     types::NodeId,
 };
 
-use crate::handler::{Advertised, Nodes};
+use crate::handler::Nodes;
 
 /// Listens for all nodes that a host of so many shards is: by node, then in the order of
 /// `listeners`.
@@ -88,11 +88,7 @@ pub(super) fn endpoints(
     config: &BrokerConfig,
     sockets: &[Vec<Listener>],
 ) -> Result<Vec<Vec<Endpoint>>> {
-    let endpoint = |Advertised { listener, host, port }| Endpoint { listener, host, port };
-    let of_node = |(node, sockets): (u16, &Vec<Listener>)| {
-        Ok(advertised(config, node, sockets)?.into_iter().map(endpoint).collect())
-    };
-    (0..).zip(sockets).map(of_node).collect()
+    (0..).zip(sockets).map(|(node, sockets)| advertised(config, node, sockets)).collect()
 }
 
 /// Listens for the other nodes of a cluster.
@@ -101,14 +97,14 @@ pub(super) fn bind_peers(config: &BrokerConfig, (host, port): &(String, u16)) ->
 }
 
 /// What clients are told; a listener on port 0 advertises the port that the system chose.
-fn advertised(config: &BrokerConfig, node: u16, sockets: &[Listener]) -> Result<Vec<Advertised>> {
+fn advertised(config: &BrokerConfig, node: u16, sockets: &[Listener]) -> Result<Vec<Endpoint>> {
     let told = config.listeners.iter().zip(sockets).map(|(listener, socket)| {
         let port = match listener.advertised_port {
             0 => Ok(socket.local_address().port()),
             first => port_of(first, node),
         };
         let (name, host) = (listener.name.clone(), listener.advertised_host.clone());
-        port.map(|port| Advertised { listener: name, host, port })
+        port.map(|port| Endpoint { listener: name, host, port })
     });
     told.collect()
 }

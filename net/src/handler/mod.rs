@@ -36,7 +36,7 @@ pub(crate) use self::{
         internal_topics::is_internal,
         login_turns::LoginTurns,
         moved_peer::MovedPeer,
-        nodes::{Advertised, Nodes},
+        nodes::Nodes,
         produce_timeout::ProduceTimeout,
         producer_ids::ProducerIds,
         quota_charge::QuotaCharge,

@@ -14,7 +14,6 @@ use crate::{
     failure::{Failure, Outcome},
     gaps::Gaps,
     json::Json,
-    output::Output,
     table::Table,
 };
 
@@ -105,9 +104,7 @@ impl Load {
             _ if self.partitions || !self.topic.is_empty() => replicas_table(layout, shards),
             _ => shards_table(shards),
         };
-        let mut output = Output::new();
-        table.print_lines(&mut output)?;
-        output.flush()
+        table.print_alone()
     }
 }
 

@@ -138,9 +138,7 @@ impl Query {
             let (id, port) = (broker.node_id.to_string(), broker.port.to_string());
             table.row(vec![id, broker.host, port, broker.rack.unwrap_or_default()]);
         }
-        let mut output = Output::new();
-        table.print_lines(&mut output)?;
-        output.flush()
+        table.print_alone()
     }
 }
 

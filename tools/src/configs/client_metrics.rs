@@ -8,7 +8,7 @@ use super::owner::Owner;
 use crate::{
     bootstrap::Administration,
     failure::{Failure, Outcome},
-    output::Output,
+    output::print_lines,
 };
 
 const SETTINGS: [&str; 3] = ["metrics", "interval.ms", "match"];
@@ -75,9 +75,7 @@ impl ClientMetrics {
                 vec![format!("Deleted client metrics config for {name}.")]
             }
         };
-        let mut output = Output::new();
-        lines.iter().try_for_each(|line| output.escaped_line(line))?;
-        output.flush()
+        print_lines(&lines)
     }
 }
 

@@ -220,10 +220,7 @@ fn stats(found: &Found, json: bool) -> Outcome {
     }
     let printed = match json {
         true => Json::List(objects).print(),
-        false => {
-            let mut output = Output::new();
-            table.print_lines(&mut output).and_then(|()| output.flush())
-        }
+        false => table.print_alone(),
     };
     damage.extend(replay.damage);
     replay.remarks.extend(found.caveat().map(str::to_owned));

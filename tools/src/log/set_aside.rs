@@ -120,9 +120,7 @@ fn print(entries: &[Entry], json: bool) -> Outcome {
     if json {
         return Json::List(objects).print();
     }
-    let mut output = Output::new();
-    table.print_lines(&mut output)?;
-    output.flush()
+    table.print_alone()
 }
 
 fn discard(paths: &[PathBuf], is_confirmed: bool) -> Outcome {

@@ -109,9 +109,7 @@ fn list(file: &ProfileFile, as_json: bool) -> Outcome {
     if table.is_empty() {
         millrace_engine::notice!("millrace: there are no profiles; see `millrace profiles create`");
     }
-    let mut output = Output::new();
-    table.print_lines(&mut output)?;
-    output.flush()
+    table.print_alone()
 }
 
 fn show(name: Option<&str>, as_json: bool) -> Outcome {

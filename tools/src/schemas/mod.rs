@@ -173,9 +173,7 @@ impl List {
         if self.json {
             return print_json(&rows.into());
         }
-        let mut output = Output::new();
-        table.print_lines(&mut output)?;
-        output.flush()
+        table.print_alone()
     }
 }
 

@@ -66,9 +66,7 @@ fn list() -> Outcome {
     for tool in tools() {
         table.row(vec![tool.name.to_owned(), tool.command.join(" ")]);
     }
-    let mut output = Output::new();
-    table.print_lines(&mut output)?;
-    output.flush()
+    table.print_alone()
 }
 
 impl Install {

@@ -3,6 +3,7 @@
 //! Parsing is total: every 61 bytes make a [`Header`], which may be nonsense until
 //! [`Header::is_plausible`] or [`super::check`] says otherwise.
 
+pub use crate::types::TimestampType;
 use crate::{
     io::buf::Chain,
     types::{LeaderEpoch, Offset, ProducerId},
@@ -75,16 +76,6 @@ impl Codec {
     pub fn from_name(name: &str) -> Option<Self> {
         Self::ALL.into_iter().find(|codec| codec.name() == name)
     }
-}
-
-/// Whose clock a batch's timestamps are by (bit 3 of its attributes).
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
-pub enum TimestampType {
-    /// Each record carries its producer's time.
-    #[default]
-    CreateTime,
-    /// Every record has the batch's maximum timestamp: the broker's time of append.
-    LogAppendTime,
 }
 
 /// The header of a batch. Fields in the order of the bytes, under Kafka's names.

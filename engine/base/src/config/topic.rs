@@ -13,6 +13,7 @@ use super::{
     nearest::nearest,
     topic_table::{DECOMPRESSED_MAX, TOPIC_DEFINITIONS},
 };
+pub use crate::types::TimestampType;
 
 /// Overrides of a topic: setting name to text, as last given.
 pub type Overrides = BTreeMap<String, String>;
@@ -44,15 +45,6 @@ pub enum CompressionType {
     Lz4,
     /// zstd.
     Zstd,
-}
-
-/// Whose clock stamps records (`message.timestamp.type`).
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum TimestampType {
-    /// The producer's.
-    CreateTime,
-    /// The broker's, at append.
-    LogAppendTime,
 }
 
 /// The settings of a topic that Millrace acts on. Field names are Kafka's with the unit last.

@@ -399,7 +399,7 @@ fn an_empty_group_takes_the_protocol_of_who_comes() {
 #[test]
 fn a_group_may_have_times_of_its_own() {
     let mut rig = Rig::with_t();
-    let times = GroupTimes { session_timeout_ms: 50_000, heartbeat_interval_ms: 7_000 };
+    let times = GroupSettings { session_timeout_ms: 50_000, heartbeat_interval_ms: 7_000 };
     rig.cluster.times.insert("g".to_owned(), times);
     rig.set_topic("other", 1);
     assert_eq!(rig.beat(joining("a")).map(|beaten| beaten.heartbeat_interval_ms), Ok(7_000));

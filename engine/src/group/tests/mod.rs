@@ -13,13 +13,14 @@ mod statics;
 use std::{collections::BTreeMap, sync::Arc};
 
 use super::{
-    Coordinator, GroupTimes, KnownTopic, Now, Settings, Ticket, Topics, Work,
+    Coordinator, KnownTopic, Now, Settings, Ticket, Topics, Work,
     call::{
         Call, Caller, GroupResponse, Join, Joined, Leave, Leaver, Opaque, Outcome, Refusal, Sync,
     },
     partition_of,
     record::Record,
 };
+use crate::config::GroupSettings;
 use crate::types::TopicId;
 
 const SESSION_MS: i32 = 10_000;
@@ -34,7 +35,7 @@ struct Cluster {
     version: u64,
     topics: BTreeMap<Arc<str>, i32>,
     /// Of groups that have their own.
-    times: BTreeMap<String, GroupTimes>,
+    times: BTreeMap<String, GroupSettings>,
 }
 
 fn id_of(name: &str) -> TopicId {
@@ -62,7 +63,7 @@ impl Topics for Cluster {
         self.topics.keys().cloned().collect()
     }
 
-    fn times_of(&self, group: &str) -> Option<GroupTimes> {
+    fn times_of(&self, group: &str) -> Option<GroupSettings> {
         self.times.get(group).copied()
     }
 }

@@ -4,7 +4,6 @@
 use super::Deliveries;
 use crate::{
     batch::{self, Rules},
-    config::TimestampType,
     coordination::record::{Reader, RecordError, Writer},
     io::{
         Env,
@@ -66,10 +65,7 @@ impl WriteLetters {
         let topic = topic.ok_or(Failure::NotOwner)?;
         let rules = Rules {
             compacted: topic.config.cleanup_policy.compact,
-            timestamp_type: match topic.config.message_timestamp_type {
-                TimestampType::CreateTime => batch::TimestampType::CreateTime,
-                TimestampType::LogAppendTime => batch::TimestampType::LogAppendTime,
-            },
+            timestamp_type: topic.config.message_timestamp_type,
             timestamp_after_max_ms: i64::MAX,
             max_message_bytes: max_batch_bytes(deliveries.context().pool(), topic),
             ..Rules::default()

@@ -4,7 +4,8 @@ use std::sync::Arc;
 
 use crate::{
     acl::{Identity, Operation, ResourceType},
-    group::{GroupTimes, KnownTopic, Topics},
+    config::GroupSettings,
+    group::{KnownTopic, Topics},
     meta::{Image, Topic},
     types::TopicId,
 };
@@ -47,12 +48,8 @@ impl Topics for Image {
         self.group_values(group).least_interval_ms(name)
     }
 
-    fn times_of(&self, group: &str) -> Option<GroupTimes> {
+    fn times_of(&self, group: &str) -> Option<GroupSettings> {
         self.group_overrides(group)?;
-        let settings = self.group_settings(group);
-        Some(GroupTimes {
-            session_timeout_ms: settings.session_timeout_ms,
-            heartbeat_interval_ms: settings.heartbeat_interval_ms,
-        })
+        Some(self.group_settings(group))
     }
 }

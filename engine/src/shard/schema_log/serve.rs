@@ -8,7 +8,6 @@ use super::{
 };
 use crate::{
     batch::{self, Rules},
-    config::TimestampType,
     group::call::{Call, GroupResponse, Refusal},
     io::{Env, buf::Slice},
     limits::REPLICATION_READ_BYTES,
@@ -120,10 +119,7 @@ impl<'a, E: Env> Leader<'a, E> {
     async fn append(&self, env: &E, batch: Vec<u8>, condition: Condition) -> Result<(), Failure> {
         let rules = Rules {
             compacted: true,
-            timestamp_type: match self.topic.config.message_timestamp_type {
-                TimestampType::CreateTime => batch::TimestampType::CreateTime,
-                TimestampType::LogAppendTime => batch::TimestampType::LogAppendTime,
-            },
+            timestamp_type: self.topic.config.message_timestamp_type,
             timestamp_after_max_ms: i64::MAX,
             max_message_bytes: Change::bytes_max(self.topic),
             ..Rules::default()

@@ -18,6 +18,7 @@ use millrace_engine::{
         runtime::{RuntimeOptions, ShardContext, run_shards},
     },
     limits::FRAME_CAP_BYTES,
+    meta::Endpoint,
     meta::{Command, Image, MetaHandle, NewTopic, writer},
     shard::{
         LogDirectory, Shard, ShardSetup,
@@ -29,7 +30,7 @@ use millrace_engine::{
 
 use crate::{
     conn::{Connections, Shared},
-    handler::{Advertised, Broker, DecodedRequests, LoginTurns, Nodes, ProducerIds, Settings},
+    handler::{Broker, DecodedRequests, LoginTurns, Nodes, ProducerIds, Settings},
     limits,
     session::Sessions,
     wire::Encoder,
@@ -100,7 +101,7 @@ async fn broker(context: ShardContext<Message>, start: Start) -> Broker {
         auto_create_topics: false,
     };
     let listener =
-        Advertised { listener: "PLAINTEXT".to_owned(), host: "localhost".to_owned(), port: 1 };
+        Endpoint { listener: "PLAINTEXT".to_owned(), host: "localhost".to_owned(), port: 1 };
     Broker {
         responses: crate::handler::ResponseBudgets::new(shard.pool()),
         shard,

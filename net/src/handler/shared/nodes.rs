@@ -10,6 +10,7 @@
 
 use millrace_engine::{
     error::{Error, Kind, Result},
+    meta::Endpoint,
     types::{NodeId, ShardId, TopicPartition},
 };
 
@@ -19,24 +20,13 @@ use crate::{
     session::share::SessionCount,
 };
 
-/// What clients are told of one listener of a node.
-#[derive(Clone, Debug)]
-pub(crate) struct Advertised {
-    /// Kafka's listener name, such as `PLAINTEXT`.
-    pub(crate) listener: String,
-    /// Host that clients are to connect to.
-    pub(crate) host: String,
-    /// Port that clients are to connect to.
-    pub(crate) port: u16,
-}
-
 /// A node, as clients of one listener know it.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Node<'a> {
     /// Its node id.
     pub(crate) id: i32,
     /// Where it is reached.
-    pub(crate) at: &'a Advertised,
+    pub(crate) at: &'a Endpoint,
 }
 
 /// All nodes of this host. The first one has the host's own id, and answers for its metadata.
@@ -45,7 +35,7 @@ pub(crate) struct Nodes {
     host: NodeId,
     count: u16,
     /// By node, then by listener.
-    advertised: Vec<Vec<Advertised>>,
+    advertised: Vec<Vec<Endpoint>>,
     /// By node, because a consumer has a session with each.
     share_sessions: Vec<SessionCount>,
 }
@@ -77,7 +67,7 @@ impl Nodes {
     ///
     /// # Errors
     /// As [`Nodes::check_id`].
-    pub(crate) fn new(host: NodeId, advertised: Vec<Vec<Advertised>>) -> Result<Self> {
+    pub(crate) fn new(host: NodeId, advertised: Vec<Vec<Endpoint>>) -> Result<Self> {
         let count = u16::try_from(advertised.len()).expect("nodes are bounded");
         assert!(count > 0, "a host is a node");
         Self::check_id(host, count)?;
@@ -157,7 +147,7 @@ mod tests {
     fn nodes(host: i32, shards: usize, is_per_core: bool) -> Nodes {
         let advertised = |port: u16, listener: &str| {
             let (listener, host) = (listener.to_owned(), "host".to_owned());
-            Advertised { listener, host, port }
+            Endpoint { listener, host, port }
         };
         let of_node = |index: u16| {
             vec![advertised(9_092 + index, "INSIDE"), advertised(19_092 + index, "OUTSIDE")]

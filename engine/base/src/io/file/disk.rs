@@ -55,7 +55,6 @@ pub(super) struct Shared {
     pub(super) blocking: Blocking,
     pub(super) blocking_for_commits: Blocking,
     pub(super) capabilities: Capabilities,
-    dir: PathBuf,
     pub(super) flush_handle: Arc<OwnedFd>,
     pub(super) zeros: Zeros,
 }
@@ -80,7 +79,6 @@ impl RealDisk {
             queue: local.ring.disk_queue(device)?,
             pool: local.pool.clone(),
             capabilities,
-            dir: dir.to_owned(),
             flush_handle: Arc::new(flush_handle.into()),
             zeros: Zeros::new(),
             blocking: local.blocking.for_device(device, false),

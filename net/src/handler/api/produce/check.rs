@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 
 use millrace_engine::{
     batch::{self, Accepted, Begun, Codec, Header, Rejection, Rules},
-    config::{CompressionType, TimestampType, TopicConfig},
+    config::{CompressionType, TopicConfig},
     io::{Clock, Spawn, buf::Chain},
     limits::{BATCH_SHARE, DECOMPRESSED_BATCH_CAP_BYTES, QUICK_RECORDS_BYTES},
 };
@@ -127,10 +127,7 @@ fn rules_of(config: &TopicConfig, version: i16, pool_bytes: usize) -> Rules {
     let size = |bytes: u64| usize::try_from(bytes).unwrap_or(usize::MAX);
     Rules {
         compacted: config.cleanup_policy.compact,
-        timestamp_type: match config.message_timestamp_type {
-            TimestampType::CreateTime => batch::TimestampType::CreateTime,
-            TimestampType::LogAppendTime => batch::TimestampType::LogAppendTime,
-        },
+        timestamp_type: config.message_timestamp_type,
         timestamp_before_max_ms: config.message_timestamp_before_max_ms,
         timestamp_after_max_ms: config.message_timestamp_after_max_ms,
         max_message_bytes: config.max_message_bytes.min(pool_bytes / BATCH_SHARE),
