@@ -79,11 +79,10 @@ pub(super) fn nodes(
     host: NodeId,
     sockets: &[Vec<Listener>],
 ) -> Result<Nodes> {
-    let nodes = (0..).zip(sockets).map(|(node, sockets)| advertised(config, node, sockets));
-    Nodes::new(host, nodes.collect::<Result<_>>()?)
+    Nodes::new(host, endpoints(config, sockets)?)
 }
 
-/// The same as a registration has it.
+/// What clients are told of the listeners of each node.
 pub(super) fn endpoints(
     config: &BrokerConfig,
     sockets: &[Vec<Listener>],

@@ -90,7 +90,7 @@ impl Replica {
         shard.ask(shard.owner(partition), request).await.unwrap_or(Err(Failure::NotOwner))
     }
 
-    /// As [`Shard::tier_offset`].
+    /// Asks the owner of `partition` for the offset `wanted`.
     pub async fn tier_offset<E: Env>(
         self,
         shard: &Shard<E>,

@@ -71,12 +71,6 @@ impl<T> Default for List<'_, T> {
     }
 }
 
-impl<'a, T> From<&'a [T]> for List<'a, T> {
-    fn from(values: &'a [T]) -> Self {
-        Self::Values(values)
-    }
-}
-
 impl<'a, T: Element<'a>> List<'a, T> {
     /// Reads an array that must not be null.
     pub(super) fn read(cursor: &mut Cursor<'a>, version: i16) -> Result<Self, DecodeError> {

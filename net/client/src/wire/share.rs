@@ -11,14 +11,8 @@ use super::{ApiKey, ErrorCode, Field, LeaderIdAndEpoch, List, Message, NodeEndpo
 const RENEW_SINCE: i16 = 2;
 
 /// An error code, with a message if the code alone does not say what to do.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, Default)]
 pub struct Status(pub ErrorCode, pub Option<&'static str>);
-
-impl Default for Status {
-    fn default() -> Self {
-        ErrorCode::None.into()
-    }
-}
 
 impl From<ErrorCode> for Status {
     fn from(code: ErrorCode) -> Self {

@@ -13,7 +13,7 @@ const PREFERRED_REPLICA_SINCE: i16 = 11;
 const LEADER_HINTS_SINCE: i16 = 16;
 
 /// A Fetch response.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct FetchResponse<'a> {
     /// How long the client was throttled, in milliseconds.
     pub throttle_time_ms: i32,
@@ -25,18 +25,6 @@ pub struct FetchResponse<'a> {
     pub topics: Grouped<'a, PartitionData<'a>>,
     /// Where the leaders listen that the partitions name; not sent before version 16.
     pub node_endpoints: List<'a, NodeEndpoint<'a>>,
-}
-
-impl Default for FetchResponse<'_> {
-    fn default() -> Self {
-        Self {
-            throttle_time_ms: 0,
-            error_code: ErrorCode::None,
-            session_id: 0,
-            topics: Grouped::default(),
-            node_endpoints: List::default(),
-        }
-    }
 }
 
 impl<'a> Decode<'a> for FetchResponse<'a> {
