@@ -23,7 +23,6 @@ mod counting;
 #[doc(hidden)]
 pub mod diagnosis;
 pub mod error;
-#[doc(hidden)]
 pub mod group;
 #[doc(hidden)]
 pub mod lag;
@@ -60,10 +59,11 @@ pub mod visits;
 #[doc(hidden)]
 pub mod wire;
 
-/// CPU affinity functions, for callers that pin a client thread to a core.
-pub use millrace_base::io::{allowed_cpus, keep_on};
-/// Reading users' text files and displaying their text, for programs built on this client.
-pub use millrace_base::text;
+#[doc(hidden)]
+pub use millrace_base::{
+    io::{allowed_cpus, keep_on},
+    text,
+};
 
 #[doc(hidden)]
 pub use crate::security::http_client::get_page;

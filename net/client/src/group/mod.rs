@@ -19,6 +19,7 @@ mod subscription;
 pub use assignor::Assignor;
 pub(super) use coordinator::Coordinator;
 pub(super) use heartbeat_thread::HeartbeatThread;
+#[doc(hidden)]
 pub use member::{Member, Need};
 pub use members::Leaving;
 pub(super) use members::remove;
