@@ -137,6 +137,10 @@ fn a_copy_of_partitions_alone_passes_only_after_a_clean_shutdown() {
     assert!(broker.stop(Signal::Terminate).0.success());
     let verified = printed(&["verify"], &[copy_of(":").path()]);
     assert!(verified.starts_with("No damage in these files. Partitions: 4, records: 100."));
+    // Kafka has no journals, and may preallocate too.
+    let script = "truncate -s +4096 t-0/*.log; rm */durable-end; echo version=1 > meta.properties";
+    let kafkas = copy_of(script);
+    assert!(printed(&["verify"], &[kafkas.path()]).contains("records: 100."));
     // A journal can have records for a prepared file.
     assert_doubted(&[copy_of("truncate -s 65536 t-0/00000000000000000025.next").path()]);
     assert_doubted(&[copy_of("rm t-0/0* t-0/durable-end t-0/leader-epoch-checkpoint").path()]);

@@ -66,7 +66,10 @@ impl Replay {
 
     /// Why the partition in `dir`, which was read last, may have more records than `stats` count.
     pub(super) fn doubt(&self, dir: &Path, stats: &Stats) -> Option<String> {
-        (!stats.is_self_contained() && !is_log_directory(&self.log_dir)).then(|| {
+        // A log directory of Kafka has no journals.
+        let is_whole =
+            is_log_directory(&self.log_dir) || self.log_dir.join("meta.properties").exists();
+        (!stats.is_self_contained() && !is_whole).then(|| {
             format!(
                 "{}: its last records may be missing, because it is not in a log directory with \
                  journals, and its files show no clean shutdown; copy and check whole log \
