@@ -15,7 +15,7 @@ use millrace_engine::{
 
 use super::{
     control::{self, Setup},
-    peer_address, sickness, sockets, zookeeper,
+    peer_address, sickness, sockets,
 };
 use crate::security::{NodeSecurity, PeerSecurity};
 
@@ -31,7 +31,7 @@ pub(super) fn prepare(
 ) -> Result<Option<Setup>> {
     let cluster = &config.cluster;
     if !cluster.names_other_nodes() && !cluster.names_a_quorum() {
-        return zookeeper::check_alone(config, health).map(|()| None);
+        return Ok(None);
     }
     let addresses: Vec<_> = clients.iter().flatten().map(Listener::local_address).collect();
     let mut local = LocalMetadata::open(config, health)?;

@@ -149,6 +149,7 @@ pub struct Running {
     monitor: Arc<Monitor>,
     metrics: Option<admin::Server>,
     registry: Option<crate::registry::Server>,
+    zookeeper: Option<zookeeper::Registration>,
     summary: String,
     directories: DirectoryWatch,
     deadline: Arc<Deadline>,
@@ -195,6 +196,7 @@ fn start_unwatched(config: BrokerConfig, options: RuntimeOptions) -> Result<Runn
     let watch = running.monitor.metadata();
     let ((meta, image), member) = match setup {
         None => {
+            running.zookeeper = zookeeper::check_alone(&config, &health[0])?;
             let publish = publisher(route.clone(), published.clone(), watch.clone());
             let started = writer::start(config.clone(), &health[0], publish, options.shards)?;
             sickness::adjust_reserves(&config.log_dirs);
@@ -354,6 +356,7 @@ impl Running {
             monitor,
             metrics,
             registry: None,
+            zookeeper: None,
             summary: String::new(),
             directories: DirectoryWatch::hold(&config.log_dirs, health)?,
             deadline: Arc::new(Deadline::new(config)),

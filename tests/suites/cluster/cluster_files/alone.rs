@@ -4,7 +4,9 @@ use std::{
     collections::BTreeMap,
     io::{self, Read, Write},
     net::{TcpListener, TcpStream},
+    sync::{Arc, Mutex},
     thread,
+    time::Duration,
 };
 
 use millrace_tests::{
@@ -16,39 +18,64 @@ use millrace_tests::{
 
 use super::{BOOTSTRAP, VOTERS, assert_one_cluster, configure, format};
 
+type Nodes = Arc<Mutex<BTreeMap<String, Vec<u8>>>>;
+
 /// The address of a mock ZooKeeper on `host`, which closes its first `ignored` connections.
-fn zookeeper(host: &str, ignored: usize) -> String {
+fn zookeeper(host: &str, ignored: usize, nodes: &Nodes) -> String {
     let listener = TcpListener::bind((host, 0)).expect("a free port");
     let address = listener.local_addr().expect("it is bound").to_string();
+    let nodes = nodes.clone();
     thread::spawn(move || {
-        let mut nodes = BTreeMap::new();
-        for stream in listener.incoming().flatten().enumerate().filter(|it| it.0 >= ignored) {
-            let _closed = serve_session(stream.1, &mut nodes);
+        for (_, stream) in listener.incoming().flatten().enumerate().filter(|it| it.0 >= ignored) {
+            let nodes = nodes.clone();
+            thread::spawn(move || {
+                let mut ephemeral = Vec::new();
+                let _closed = serve_session(stream, &nodes, &mut ephemeral);
+                // They outlive the connection for a while.
+                thread::sleep(Duration::from_millis(100));
+                nodes.lock().expect("not poisoned").retain(|path, _| !ephemeral.contains(path));
+            });
         }
     });
     address
 }
 
-/// Takes a field with its length from the start of `bytes`.
-fn sized(bytes: &mut impl Read) -> io::Result<Vec<u8>> {
+/// Takes a field from the start of `bytes`, after its length.
+fn take(bytes: &mut impl Read) -> io::Result<Vec<u8>> {
     let mut length = [0; 4];
     bytes.read_exact(&mut length)?;
-    let mut field = length.to_vec();
-    bytes.take(u32::from_be_bytes(length).into()).read_to_end(&mut field)?;
-    Ok(field)
+    let mut field = vec![0; u32::from_be_bytes(length) as usize];
+    bytes.read_exact(&mut field).map(|()| field)
 }
 
-fn serve_session(mut stream: TcpStream, nodes: &mut BTreeMap<Vec<u8>, Vec<u8>>) -> io::Result<()> {
+fn sized(bytes: &[u8]) -> Vec<u8> {
+    [&u32::try_from(bytes.len()).expect("it is short").to_be_bytes(), bytes].concat()
+}
+
+fn serve_session(mut stream: TcpStream, nodes: &Nodes, own: &mut Vec<String>) -> io::Result<()> {
+    take(&mut stream)?;
+    stream.write_all(&sized(&[0, 500, 0, 1, 0].map(i32::to_be_bytes).concat()))?;
     loop {
-        let request = sized(&mut stream)?;
-        let (mut response, mut body) = (vec![0; 16], &request[12..]);
-        match request[11] {
-            1 => _ = nodes.entry(sized(&mut body)?).or_insert(sized(&mut body)?),
-            4 => response.extend(&nodes[&sized(&mut body)?]),
-            _ => {}
-        }
-        let length = u32::try_from(response.len()).expect("it is short").to_be_bytes();
-        stream.write_all(&[&length[..], &response].concat())?;
+        let request = take(&mut stream)?;
+        let mut body = &request[8..];
+        let path = String::from_utf8(take(&mut body).unwrap_or_default()).expect("text");
+        let mut nodes = nodes.lock().expect("not poisoned");
+        let (code, result): (i32, _) = match request[7] {
+            1 if path.ends_with("locked") => (-102, Vec::new()),
+            1 if nodes.contains_key(&path) => (-110, Vec::new()),
+            1 => {
+                own.extend(request.ends_with(&[1]).then(|| path.clone()));
+                nodes.insert(path, take(&mut body)?);
+                (0, Vec::new())
+            }
+            4 => (0, sized(&nodes[&path])),
+            8 => match nodes.keys().find_map(|it| it.strip_prefix(&format!("{path}/"))) {
+                Some(child) => (0, [vec![0, 0, 0, 1], sized(child.as_bytes())].concat()),
+                None => (-101, Vec::new()),
+            },
+            _ => (0, Vec::new()),
+        };
+        stream.write_all(&sized(&[&[0; 12][..], &code.to_be_bytes(), &result].concat()))?;
     }
 }
 
@@ -66,32 +93,59 @@ fn assert_refuses(node: &mut Node, reason: &str) {
     assert!(node.latest_log().contains(reason), "{}", node.latest_log());
 }
 
+fn assert_finds_another(options: Options, node: &str) {
+    let said = Broker::try_start(options).expect_err(node).stderr;
+    assert!(said.contains(&format!("registered at {node} ")) && said.contains(VOTERS), "{said}");
+}
+
 #[test]
 fn only_the_first_broker_of_a_zookeeper_starts() {
     // The first broker waits for it.
-    let server = zookeeper("127.0.0.2", 3);
-    for (chroot, name, values) in [
-        ("", "broker.id", ["0", "1"]),
-        ("/same/id", "broker.id", ["1", "1"]),
-        ("/scaled", "num.partitions", ["1", "1"]),
-        ("/later", "broker.id", ["2", "0"]),
-    ] {
+    let server = zookeeper("127.0.0.2", 3, &Nodes::default());
+    for (chroot, node, ids) in [("", "/millrace", ["0", "1"]), ("/a", "/millrace-a", ["2", "0"])] {
         let connect = format!("{server}{chroot}");
-        let [first, second] = values.map(|value| with_zookeeper(&connect, name, value));
+        let [first, second] = ids.map(|id| with_zookeeper(&connect, "broker.id", id));
         let mut first = Broker::start(first);
         first.kill();
-        let said = Broker::try_start(second.clone()).expect_err(&connect).stderr;
-        assert!(said.contains("another broker has registered") && said.contains(VOTERS), "{said}");
+        assert_finds_another(second.clone(), node);
         first.restart();
-        if chroot.is_empty() {
-            drop(Broker::start(second.with("millrace.cluster.enable", "false")));
-        }
+        // A node that has topics starts all the same.
+        let mut alone = Broker::start(second.with("millrace.cluster.enable", "false"));
+        done(&alone, &["topics", "create", "--topic", "kept"], "");
+        alone.stop(Signal::Terminate);
+        let options = Options { data_dir: Some(alone.data_dir().into()), ..Options::default() };
+        let options = options.with_shards(1).with("zookeeper.connect", &connect);
+        drop(Broker::start(options.with("broker.id", ids[1])));
     }
 }
 
 #[test]
+fn a_broker_with_the_same_settings_starts_only_in_place_of_the_first() {
+    let server = zookeeper("127.0.0.1", 0, &Nodes::default());
+    for (chroot, name) in [("same", "broker.id"), ("scaled", "num.partitions")] {
+        let options = with_zookeeper(&format!("{server}/{chroot}"), name, "1");
+        let mut first = Broker::start(options.clone());
+        assert_finds_another(options.clone(), &format!("/millrace-{chroot}/running"));
+        first.kill();
+        drop(Broker::start(options));
+    }
+}
+
+#[test]
+fn a_new_broker_does_not_start_beside_those_of_kafka() {
+    let nodes = Nodes::new(BTreeMap::from([("/prod/brokers/ids/3".into(), Vec::new())]).into());
+    let server = zookeeper("127.0.0.1", 0, &nodes);
+    let broker = |chroot, id| with_zookeeper(&format!("{server}/{chroot}"), "broker.id", id);
+    assert_finds_another(broker("prod", "1"), "/prod/brokers/ids");
+    assert_eq!(nodes.lock().expect("not poisoned").len(), 1, "it has written nothing");
+    drop(Broker::start(broker("prod", "3")));
+    let said = Broker::try_start(broker("locked", "2")).expect_err("refused").stderr;
+    assert!(said.contains("refuses the registration with error -102"), "{said}");
+}
+
+#[test]
 fn without_a_response_from_zookeeper_the_settings_decide() {
-    let silent = zookeeper("127.0.0.1", usize::MAX);
+    let silent = zookeeper("127.0.0.1", usize::MAX, &Nodes::default());
     for (name, value) in [
         ("broker.id", "2"),
         ("broker.id", "102"),
@@ -113,7 +167,7 @@ fn without_a_response_from_zookeeper_the_settings_decide() {
 
 #[test]
 fn a_single_broker_with_zookeeper_starts() {
-    let silent = zookeeper("127.0.0.1", usize::MAX);
+    let silent = zookeeper("127.0.0.1", usize::MAX, &Nodes::default());
     drop(Broker::start(
         with_zookeeper(&silent, "broker.id", "2").with("millrace.cluster.enable", "false"),
     ));
