@@ -106,7 +106,7 @@ fn a_bad_source_of_values_is_refused_with_its_cause() {
         (file("empty.txt", "\n"), "empty.txt: the file is empty"),
         (file("none.json", "[]"), "none.json: it has no record with a value"),
         (file("bad.jsonl", "{}\n{\"a\":}\n"), "bad.jsonl:2: invalid JSON"),
-        (file("binary.txt", "ab\0"), "not a text file"),
+        (file("binary.txt", "ab\0"), "binary.txt:1: a NUL byte"),
         (format!("--payload-file={}", bench.path("missing")), "missing"),
         ("--payload-topic=nothing".into(), "--payload-topic nothing: "),
         ("--record-sizes=1k:x".into(), "a whole weight"),
