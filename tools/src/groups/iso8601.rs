@@ -39,7 +39,7 @@ pub(crate) fn parse_duration(text: &str) -> Result<i64, String> {
     let short = || quantity::milliseconds(text).ok().filter(|_| has_unit)?.try_into().ok();
     parse_iso_duration_ms(text)
         .or_else(short)
-        .ok_or_else(|| "expected a duration such as 90m, 7d, P7D or PT1H30M".to_owned())
+        .ok_or_else(|| "expected a duration such as 1h30m, 7d or PT36H (not 1.5d)".to_owned())
 }
 
 #[cfg(test)]

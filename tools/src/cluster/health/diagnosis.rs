@@ -369,7 +369,8 @@ const OF_PARTITIONS: [(&str, &str, &str); 5] = [
          their logs. If a cluster has lost those disks for good, or a partition still waits \
          although all of them are back, `millrace topics elect-leaders --election-type unclean \
          --topic T --partition N` elects the best log that is left, which can lose acknowledged \
-         records. Then reset the group offsets that lie beyond the new log end.",
+         records. Then reset the group offsets that lie beyond the new log end. A single node \
+         accepts a loss with millrace.forgotten.files.",
     ),
     (
         "partitions_leader_unresponsive",
