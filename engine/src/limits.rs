@@ -5,18 +5,14 @@
 mod acl;
 mod cluster;
 mod compaction;
-mod growth;
 mod heartbeats;
 mod log;
-mod mirror;
 mod overload;
 mod placement;
 mod producers;
-mod registry;
 mod responses;
 mod scheduler;
 mod share_groups;
-mod streams;
 mod tier;
 mod transactions;
 
@@ -25,12 +21,10 @@ use std::time::Duration;
 pub use millrace_base::limits::*;
 
 pub(crate) use self::{
-    acl::*, growth::*, heartbeats::*, overload::*, placement::*, producers::*, registry::*,
-    scheduler::*, tier::*, transactions::*,
+    acl::*, heartbeats::*, overload::*, placement::*, producers::*, scheduler::*, tier::*,
+    transactions::*,
 };
-pub use self::{
-    cluster::*, compaction::*, log::*, mirror::*, responses::*, share_groups::*, streams::*,
-};
+pub use self::{cluster::*, compaction::*, log::*, responses::*, share_groups::*};
 
 /// Free buffers of each class that a shard keeps after each maintenance pass.
 pub(crate) const BUFFERS_KEPT_PER_CLASS: usize = 64;
@@ -342,3 +336,49 @@ pub const EVENT_LINES_MAX: u32 = 50;
 
 /// The period of [`EVENT_LINES_MAX`].
 pub const EVENT_LINES_PERIOD: Duration = Duration::from_secs(10);
+
+/// The largest batch of the registry. The smallest `millrace.buffer.bytes` can take it.
+pub(crate) const SCHEMA_BATCH_BYTES_MAX: usize = 2 << 20;
+
+/// How long a node waits for the leader of the topic before it asks again.
+pub(crate) const SCHEMA_CALL_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// The subtopologies, topics, topic settings and copartition entries of one topology, together.
+pub(crate) const STREAMS_TOPOLOGY_ENTRIES_MAX: usize = 20_000;
+
+/// The longest subtopology ID, in bytes. Kafka Streams uses numbers.
+pub(crate) const STREAMS_SUBTOPOLOGY_ID_BYTES_MAX: usize = 64;
+
+/// The longest host name of an endpoint, in bytes. Every member receives all endpoints.
+pub const STREAMS_ENDPOINT_HOST_BYTES_MAX: usize = 255;
+
+/// How far the first leader epoch of a mirrored topic is above the source's.
+pub(crate) const MIRROR_EPOCH_JUMP: i32 = 1 << 20;
+
+/// The highest first leader epoch. It leaves room for later elections.
+pub(crate) const MIRROR_FIRST_EPOCH_MAX: i32 = i32::MAX - (1 << 24);
+
+/// The longest ID of a source cluster, in bytes.
+pub(crate) const MIRROR_CLUSTER_ID_BYTES_MAX: usize = 255;
+
+/// The size of a cluster's own range of producer IDs. Kafka and older releases use the first range.
+pub const PRODUCER_ID_RANGE: i64 = 1 << 32;
+
+/// The number of such ranges. All IDs stay below 2^52, where a JavaScript number is exact.
+pub(crate) const PRODUCER_ID_RANGES: i64 = 1 << 20;
+
+/// The names of all entities with quotas, in bytes. Only a raised limit on their number can reach
+/// it.
+pub(crate) const QUOTA_TOTAL_BYTES_MAX: usize = QUOTA_ENTITIES_MAX * 2 * QUOTA_NAME_BYTES_MAX;
+
+/// A group whose offsets count as more bytes than this is deleted in steps.
+pub(crate) const GROUP_DELETED_AT_ONCE_BYTES: usize = 256 << 10;
+
+/// The idle partitions that each periodic round of a shard visits in turn.
+pub(crate) const IDLE_PARTITIONS_PER_ROUND: usize = 128;
+
+/// The replicas that get a new role, a follower or a check before other tasks run.
+pub(crate) const REPLICAS_PER_TURN: usize = 128;
+
+/// A directory's modification time has at most this granularity, in nanoseconds.
+pub(crate) const MODIFICATION_TIME_STEP_NS: u64 = 2_000_000_000;

@@ -63,6 +63,7 @@ pub struct Offset(pub i64);
 impl Offset {
     /// The offset `count` records further on. Panics on overflow of `i64`, which no log reaches.
     #[must_use]
+    #[inline]
     pub fn plus(self, count: i64) -> Self {
         Self(self.0.checked_add(count).expect("an offset stays below i64::MAX"))
     }

@@ -112,6 +112,7 @@ pub struct Header {
 impl Header {
     /// Reads the fields; never fails, and promises nothing about them.
     #[must_use]
+    #[inline]
     pub fn parse(bytes: &[u8; HEADER_BYTES]) -> Self {
         let mut rest = &bytes[..];
         Self {
@@ -139,6 +140,7 @@ impl Header {
 
     /// The header at byte `at` of `chain`; `None` when the chain ends before it does.
     #[must_use]
+    #[inline]
     pub fn from_chain(chain: &Chain, at: usize) -> Option<Self> {
         if at.checked_add(HEADER_BYTES)? > chain.len() {
             return None;

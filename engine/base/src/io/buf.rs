@@ -360,6 +360,7 @@ impl TailBuf {
     ///
     /// Panics when `range` reaches beyond what is written.
     #[must_use]
+    #[inline]
     pub fn slice(&self, range: Range<usize>) -> Slice {
         assert!(
             range.start <= range.end && range.end <= self.length,

@@ -155,6 +155,7 @@ impl DiskHealth {
     }
 
     /// Lets a change of the file system begin, unless it has failed.
+    #[inline]
     pub fn admit(&self) -> io::Result<()> {
         self.reason().map_or(Ok(()), |reason| Err(FlushFailed::before(reason)))
     }

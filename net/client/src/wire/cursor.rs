@@ -37,6 +37,7 @@ type Result<T> = std::result::Result<T, DecodeError>;
 impl<'a> Cursor<'a> {
     /// At the start of `frame`, without the four bytes of its length; classic encoding.
     #[must_use]
+    #[inline]
     pub fn new(frame: &'a Chain) -> Self {
         let slices = frame.slices();
         let head = slices.first().map_or(&[][..], |slice| slice);

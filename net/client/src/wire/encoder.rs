@@ -247,6 +247,7 @@ impl Encoder {
         self.end_frame(&size)
     }
 
+    #[inline]
     fn begin_frame(&mut self, size: &mut Counter) -> Result<(), EncodeError> {
         if let Some(failure) = size.failure.take() {
             return Err(failure);

@@ -27,6 +27,7 @@ pub struct Topic<'a> {
 }
 
 impl<'a> Topic<'a> {
+    #[inline]
     fn read(cursor: &mut Cursor<'a>, version: i16, min_bytes: usize) -> Result<Self, DecodeError> {
         let (name, topic_id) = if version >= TOPIC_ID_SINCE {
             (Cow::Borrowed(""), cursor.topic_id()?)

@@ -27,6 +27,7 @@ impl<'a> RequestHeader<'a> {
     ///
     /// Refuses APIs and versions that are not served. ApiVersions passes with any version: see
     /// [`super::api_versions::Query`].
+    #[inline]
     pub fn read(cursor: &mut Cursor<'a>) -> Result<Self, DecodeError> {
         let raw_key = cursor.i16()?;
         let version = cursor.i16()?;

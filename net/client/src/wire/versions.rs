@@ -46,6 +46,7 @@ macro_rules! api_table {
         impl ApiKey {
             /// The API with this number on the wire.
             #[must_use]
+            #[inline]
             pub const fn from_i16(code: i16) -> Option<Self> {
                 match code {
                     $($code => Some(Self::$name),)*
@@ -55,6 +56,7 @@ macro_rules! api_table {
 
             /// Its versions.
             #[must_use]
+            #[inline]
             pub const fn api(self) -> Api {
                 match self {
                     $(Self::$name => {
@@ -81,11 +83,13 @@ macro_rules! api_table {
             }
 
             /// Whether bodies of this version use compact strings and tagged fields.
+            #[inline]
             pub(crate) const fn is_flexible(self, version: i16) -> bool {
                 version >= self.api().flexible_from
             }
 
             /// Whether responses of this version have tagged fields in their header.
+            #[inline]
             pub(crate) const fn has_flexible_response_header(self, version: i16) -> bool {
                 self.is_flexible(version) && !matches!(self, Self::ApiVersions)
             }
