@@ -43,7 +43,7 @@ pub enum Call {
     DescribeConsumers(String),
     /// DeleteGroups, one group.
     Delete(String),
-    /// The classic and consumer groups of this coordinator. [`super::ListGroups`] has all types.
+    /// The classic and consumer groups of this coordinator.
     List,
 }
 

@@ -43,7 +43,7 @@ pub struct Settings {
     pub max_compaction_lag_ms: i64,
     /// `min.cleanable.dirty.ratio`: share of the log that must not have been compacted yet.
     pub min_cleanable_dirty_ratio: f64,
-    /// See [`RESERVE_FROM_BYTES_PER_FLUSH`]: no setting. With `u64::MAX`, all is zero-filled.
+    /// See `RESERVE_FROM_BYTES_PER_FLUSH`: no setting. With `u64::MAX`, all is zero-filled.
     pub reserve_from_bytes_per_flush: u64,
 }
 

@@ -1,6 +1,6 @@
 //! The transaction coordinator of one partition of `__transaction_state` (KIP-98, KIP-890).
 //!
-//! It does no I/O: a call or the time goes in, and [`Actions`] come out. Its driver appends the
+//! It does no I/O: a call or the time goes in, and `Actions` come out. Its driver appends the
 //! records, and releases the responses and sends the markers once they are committed. If an append
 //! fails, the driver drops the coordinator and loads another from the log.
 //!

@@ -83,7 +83,7 @@ impl Codec {
 pub struct Header {
     /// Offset of the first record; 0 from a client. Not under the CRC.
     pub base_offset: Offset,
-    /// Bytes behind this field, so the batch less [`LENGTH_PREFIX_BYTES`].
+    /// Bytes behind this field, so the batch less `LENGTH_PREFIX_BYTES`.
     pub batch_length: i32,
     /// Epoch of the leader that appended the batch; clients send -1. Not under the CRC.
     pub partition_leader_epoch: LeaderEpoch,

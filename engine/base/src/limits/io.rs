@@ -213,7 +213,7 @@ pub const REPLICATION_WINDOW_BYTES: usize = 4 << 20;
 /// four times the size gets half of the time.
 pub(crate) const DELAY_TARGET_NS: u64 = 1_500_000_000;
 
-/// The same while a shard protects light topics, unless that is under [`LINK_QUEUE_BYTES`].
+/// The same while a shard protects light topics, unless that is under `LINK_QUEUE_BYTES`.
 pub const LINK_SHORT_QUEUE_NS: u64 = 5_000_000;
 
 /// For how long the round trip to a follower counts without a sample that confirms it, in ns.

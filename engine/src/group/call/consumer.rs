@@ -38,7 +38,7 @@ pub struct HeartbeatRequest {
     pub rebalance_timeout_ms: Option<i32>,
     /// Names of the topics that it reads.
     pub topics: Option<Vec<String>>,
-    /// A regular expression for further ones, which [`crate::group::check_expression`] has taken;
+    /// A regular expression for further ones, which `crate::group::check_expression` has taken;
     /// empty for none.
     pub expression: Option<String>,
     /// The assignor that it asks for.

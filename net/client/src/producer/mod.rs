@@ -1,6 +1,6 @@
 //! The producer, which batches per partition, pipelines per broker and retries in order.
 //!
-//! It runs one metadata thread and two threads per broker around the [`accumulator`]. `send` only
+//! It runs one metadata thread and two threads per broker around the `accumulator`. `send` only
 //! copies the record, and the result goes to a callback on a producer thread.
 //!
 //! A batch is retried until `delivery.timeout.ms` expires, and then its callbacks get the error.

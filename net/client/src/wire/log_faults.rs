@@ -1,7 +1,7 @@
 //! Millrace's tagged field about faulty logs. Kafka and release 0.4.0 ignore it.
 //!
 //! In a DescribeLogDirs request, an empty field asks for only the faulty logs. Each partition of
-//! the response then has the field with one byte: the position of its fault in [`FAULTS`].
+//! the response then has the field with one byte: the position of its fault in `FAULTS`.
 
 use millrace_base::types::LogFault;
 

@@ -13,7 +13,7 @@
 //! `protocol_name` must not be null before 7.
 //!
 //! A body is gathered into one piece before it is read, within [`REQUEST_BODY_CAP_BYTES`] or
-//! [`RESPONSE_BODY_CAP_BYTES`]. Vectors grow as elements arrive, never by a claimed count. The
+//! `RESPONSE_BODY_CAP_BYTES`. Vectors grow as elements arrive, never by a claimed count. The
 //! smallest elements still decode to many times their length: `handler::ROWS` states how many
 //! for each API, and [`Decoded`] tells what a request did take.
 
@@ -143,7 +143,7 @@ fn decode_error(error: kafka_wire_core::DecodeError) -> DecodeError {
     }
 }
 
-/// `KafkaEncode` as a trait object, so that [`write()`] is compiled once for all messages.
+/// `KafkaEncode` as a trait object, so that `write()` is compiled once for all messages.
 pub trait Encodable {
     fn length(&self, version: ApiVersion) -> Result<usize, kafka_wire_core::EncodeError>;
 

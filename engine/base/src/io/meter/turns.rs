@@ -1,7 +1,7 @@
 //! Measures the turns of a shard: the work that it does between two polls for I/O.
 //!
 //! A turn is measured in CPU time, so sleep and preemption do not count. Reading that clock is a
-//! system call, so it happens at most once per [`READING_INTERVAL_NS`]. A result may therefore
+//! system call, so it happens at most once per `READING_INTERVAL_NS`. A result may therefore
 //! include that much of the turns before it.
 
 use std::sync::{

@@ -55,7 +55,7 @@ pub struct RuntimeOptions {
     pub shards: usize,
     /// Budget of pooled buffers of each shard, in bytes.
     pub buffer_budget_bytes: usize,
-    /// A smaller budget for normal use, which only a large batch raises; see [`Pool::reduced`].
+    /// A smaller budget for normal use, which only a large batch raises; see `Pool::reduced`.
     pub reduced_buffer_bytes: Option<usize>,
     /// How the other memory budgets of each shard shrink.
     pub memory_scale: MemoryScale,
