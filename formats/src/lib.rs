@@ -99,6 +99,24 @@ impl Source {
         }
     }
 
+    /// The text that Confluent's registry stores if it is asked to normalize.
+    fn normalize(&self) -> Result<String> {
+        match self.format()? {
+            Format::Avro => avro::normalize(self),
+            Format::Json => json_schema::normalize(self),
+            Format::Protobuf => protobuf::normalize(self),
+        }
+    }
+
+    /// The text in the `form` that a request's `format` names.
+    fn formatted(&self, form: &str) -> Result<String> {
+        match self.format()? {
+            Format::Avro => avro::formatted(self, form),
+            Format::Json => json_schema::formatted(self, form),
+            Format::Protobuf => protobuf::formatted(self, form),
+        }
+    }
+
     /// The strict check of a new schema.
     fn validate(&self) -> Result<()> {
         match self.format()? {

@@ -15,7 +15,7 @@ const CODECS_KEPT: usize = 8;
 struct Job {
     task: String,
     schemas: Vec<Source>,
-    /// A record in Base64.
+    /// A record in Base64, the name of a form, or switches with commas between them.
     data: String,
 }
 
@@ -44,6 +44,8 @@ fn run(job: &Job, codecs: &mut Vec<(Source, Codec)>) -> Result<Value> {
             let it = schema.identify()?;
             Ok(json!({ "canonical": it.canonical, "text": it.text, "words": it.words }))
         }
+        ("normalize", [schema]) => Ok(json!({ "text": schema.normalize()? })),
+        ("format", [schema]) => Ok(json!({ "text": schema.formatted(&job.data)? })),
         ("validate", [schema]) => schema.validate().map(|()| json!({})),
         ("compare", [reader, writer]) => {
             Ok(json!({ "problems": reader.problems_reading(writer)? }))

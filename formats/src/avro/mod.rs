@@ -36,3 +36,11 @@ pub(crate) fn validate(source: &Source) -> Result<()> {
     let plain = plain::schema(&model, Names::Real);
     apache_avro::Schema::parse(plain).map(drop).map_err(|error| error.to_string())
 }
+
+pub(crate) fn normalize(source: &Source) -> Result<String> {
+    Ok(identify(source)?.text)
+}
+
+pub(crate) fn formatted(source: &Source, _form: &str) -> Result<String> {
+    Ok(source.text.clone())
+}

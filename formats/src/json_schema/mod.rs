@@ -25,3 +25,11 @@ pub(crate) fn identify(source: &Source) -> Result<Identity> {
     let canonical = json_text::canonical(&json, &source.text)?;
     Ok(Identity::new(canonical, json_text::minify(&source.text), &keys))
 }
+
+pub(crate) fn normalize(source: &Source) -> Result<String> {
+    Ok(identify(source)?.text)
+}
+
+pub(crate) fn formatted(source: &Source, _form: &str) -> Result<String> {
+    Ok(source.text.clone())
+}

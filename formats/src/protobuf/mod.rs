@@ -43,3 +43,11 @@ pub(crate) fn serialize(source: &Source) -> Result<String> {
     descriptor.clear_field_by_name("source_code_info");
     Ok(BASE64_STANDARD.encode(descriptor.encode_to_vec()))
 }
+
+pub(crate) fn normalize(source: &Source) -> Result<String> {
+    Ok(identify(source)?.text)
+}
+
+pub(crate) fn formatted(source: &Source, form: &str) -> Result<String> {
+    if form == "serialized" { serialize(source) } else { Ok(source.text.clone()) }
+}
