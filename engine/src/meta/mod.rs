@@ -53,7 +53,7 @@ pub(crate) use plans::{
 };
 pub use records::{
     features::Feature,
-    levels::{PROTOCOL_FEATURE, PROTOCOL_LEVEL_MAX, REGISTRY_LEVEL},
+    levels::{PROTOCOL_FEATURE, PROTOCOL_LEVEL_MAX, REGISTRY_LEVEL, REGISTRY_RULES_LEVEL},
     name::{CLUSTER_METADATA, check as check_topic_name},
     partition::{NO_LEADER, PartitionState, Replicas},
     record::Directory,

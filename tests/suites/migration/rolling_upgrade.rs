@@ -377,7 +377,7 @@ fn an_upgrade_can_be_undone_under_load_until_it_is_finalized() {
         assert!(secured.cluster.node(3).stop(Signal::Terminate).success());
         secured.wait_until_it_says(finalize, "Node 3 does not respond");
         secured.cluster.node(3).start();
-        secured.wait_until_it_says(finalize, "Raised the protocol level from 7 to 10.");
+        secured.wait_until_it_says(finalize, "Raised the protocol level from 7 to 11.");
         // Transactions now take other links.
         secured.restart(&[1], binary());
 

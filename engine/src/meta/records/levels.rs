@@ -7,7 +7,7 @@ pub(in crate::meta) const FORMAT_LEVEL: u16 = 3;
 /// The highest protocol level that this release supports. A release that adds a replicated record
 /// or a peer message raises this. An upgraded cluster keeps its level, which
 /// `Image::protocol_level` shows, until it is finalized or first needs a higher one.
-pub const PROTOCOL_LEVEL_MAX: u16 = 10;
+pub const PROTOCOL_LEVEL_MAX: u16 = 11;
 
 /// The name under which ApiVersions shows the protocol level, and UpdateFeatures raises it.
 pub const PROTOCOL_FEATURE: &str = "millrace.protocol.level";
@@ -35,3 +35,6 @@ pub(crate) const CONTROLLER_RUN_LEVEL: u16 = 8;
 
 /// The protocol level that added the calls of the schema registry.
 pub const REGISTRY_LEVEL: u16 = 10;
+
+/// The protocol level from which every node's schema registry applies contexts, rules and aliases.
+pub const REGISTRY_RULES_LEVEL: u16 = 11;
