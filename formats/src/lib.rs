@@ -126,6 +126,14 @@ impl Source {
         }
     }
 
+    /// The same, but the defaults of Avro's fields may be invalid.
+    fn validate_without_defaults(&self) -> Result<()> {
+        match self.format()? {
+            Format::Avro => avro::validate_without_defaults(self),
+            Format::Json | Format::Protobuf => self.validate(),
+        }
+    }
+
     /// Why a reader with this schema cannot read all that `writer` can write.
     fn problems_reading(&self, writer: &Self) -> Result<Vec<String>> {
         if self.kind != writer.kind {

@@ -46,6 +46,9 @@ fn run(job: &Job, codecs: &mut Vec<(Source, Codec)>) -> Result<Value> {
         }
         ("normalize", [schema]) => Ok(json!({ "text": schema.normalize()? })),
         ("format", [schema]) => Ok(json!({ "text": schema.formatted(&job.data)? })),
+        ("validate", [schema]) if job.data.split(',').any(|it| it == "skip-defaults") => {
+            schema.validate_without_defaults().map(|()| json!({}))
+        }
         ("validate", [schema]) => schema.validate().map(|()| json!({})),
         ("compare", [reader, writer]) => {
             Ok(json!({ "problems": reader.problems_reading(writer)? }))

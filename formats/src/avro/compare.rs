@@ -1,8 +1,13 @@
 //! Whether a reader can resolve all that a writer writes, by the rules of Avro's specification.
+//!
+//! Those rules ignore logical types, so a value must also keep its meaning.
 
 use std::collections::{HashMap, HashSet};
 
-use super::model::{Field, Id, Model, Node, Type, simple};
+use super::{
+    defaults,
+    model::{Field, Id, Model, Node, Type, simple},
+};
 use crate::{Result, Source};
 
 pub(crate) fn compare(reader: &Source, writer: &Source) -> Result<Vec<String>> {
@@ -41,6 +46,44 @@ fn matches(reader: &Node, writer: &Node) -> bool {
         | (Type::Fixed(_), Type::Fixed(_)) => has_name,
         _ => false,
     }
+}
+
+/// The logical types that say what a number counts.
+const UNITS: [&str; 9] = [
+    "date",
+    "time-millis",
+    "time-micros",
+    "timestamp-millis",
+    "timestamp-micros",
+    "timestamp-nanos",
+    "local-timestamp-millis",
+    "local-timestamp-micros",
+    "local-timestamp-nanos",
+];
+
+/// The logical types of the reader and the writer, if they give one encoding two values.
+///
+/// A number stays the same if only one side names its unit. The bytes of a decimal are no value of
+/// their own, and a reader with fewer digits rounds it or fails.
+fn other_meaning(reader: &Node, writer: &Node) -> Option<[String; 2]> {
+    let unit = |node: &Node| UNITS.into_iter().find(|it| node.logical.as_deref() == Some(it));
+    let is_big = |it: &Node| it.name == "bytes" && it.logical.as_deref() == Some("big-decimal");
+    let is_same = match (reader.decimal, writer.decimal) {
+        (Some(read), Some(written)) => read.0 >= written.0 && read.1 == written.1,
+        (None, None) => {
+            is_big(reader) == is_big(writer)
+                && unit(reader).zip(unit(writer)).is_none_or(|it| it.0 == it.1)
+        }
+        _ => false,
+    };
+    let describe = |node: &Node| match (node.decimal, &node.logical) {
+        (Some((precision, scale)), _) => {
+            format!("a decimal with the precision {precision} and the scale {scale}")
+        }
+        (None, Some(logical)) if logical != "decimal" => logical.clone(),
+        (None, _) => format!("plain {}", node.name),
+    };
+    (!is_same).then(|| [reader, writer].map(describe))
 }
 
 impl Check<'_> {
@@ -88,18 +131,40 @@ impl Check<'_> {
                     self.report(path, &format!("lacks the symbol {symbol}, and has no default"));
                 }
             }
-            _ => {}
+            _ => {
+                if let Some([read, written]) = other_meaning(reader, writer) {
+                    let problem = format!(
+                        "is {read}, and the data has {written}, so its values would change; add a \
+                         field with another name for the new type"
+                    );
+                    self.report(path, &problem);
+                }
+            }
         }
     }
 
     fn fields(&mut self, read: &[Field], written: &[Field], path: &str) {
         let written = HashMap::<_, _>::from_iter(written.iter().map(|it| (&it.name, it.kind)));
+        let mut taken = HashSet::new();
         for field in read {
             let path = format!("{path}{}{}", if path.is_empty() { "" } else { "." }, field.name);
-            match [&field.name].into_iter().chain(&field.aliases).find_map(|it| written.get(it)) {
-                Some(kind) => self.types(field.kind, *kind, &path),
-                None if field.default.is_some() => {}
-                None => self.report(&path, "has no default, and is not in the data"),
+            let aliases = field.aliases.iter().filter(|it| **it != field.name);
+            let names = [&field.name].into_iter().chain(aliases);
+            let found = Vec::from_iter(names.filter_map(|it| written.get_key_value(it)));
+            // Libraries differ in which field gets a value that two names lead to.
+            match (&found[..], &field.default) {
+                ([(name, kind)], _) if taken.insert(**name) => {
+                    self.types(field.kind, **kind, &path);
+                }
+                ([.., (name, _)], _) => self.report(
+                    &path,
+                    &format!("is ambiguous, because {name} is both a field and an alias"),
+                ),
+                ([], Some(default)) if defaults::is_value(self.reader, field.kind, default) => {}
+                ([], Some(_)) => {
+                    self.report(&path, "has an invalid default, and is not in the data")
+                }
+                ([], None) => self.report(&path, "has no default, and is not in the data"),
             }
         }
     }

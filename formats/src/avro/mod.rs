@@ -2,21 +2,25 @@
 //! own, because that crate drops properties and ignores changes behind references.
 
 mod codec;
+mod comments;
 mod compare;
 mod decimal;
+mod defaults;
 mod invent;
 mod model;
 mod plain;
+mod printer;
 
 pub(crate) use self::{codec::Codec, compare::compare};
 use self::{
     model::{Model, Type},
     plain::Names,
+    printer::{Style, print},
 };
 use crate::{Identity, Result, Source, json_text};
 
 pub(crate) fn identify(source: &Source) -> Result<Identity> {
-    let (model, canonical) = Model::with_canonical(source)?;
+    let model = Model::new(source)?;
     let mut names = Vec::new();
     for named in model.own_types() {
         names.push(model::simple(&named.name));
@@ -26,21 +30,42 @@ pub(crate) fn identify(source: &Source) -> Result<Identity> {
             _ => {}
         }
     }
-    let canonical = json_text::canonical(&canonical, &source.text)?;
-    Ok(Identity::new(canonical, json_text::minify(&source.text), &names))
+    // Clients in all languages read the stored text.
+    let text = match model.needs_java() {
+        true => print(&model, Style::Portable),
+        false => json_text::minify(&comments::without_comments(&source.text)),
+    };
+    Ok(Identity::new(print(&model, Style::Identity), text, &names))
 }
 
+/// The strict check of a new schema.
 pub(crate) fn validate(source: &Source) -> Result<()> {
+    defaults::check(&validated(source)?)
+}
+
+pub(crate) fn validate_without_defaults(source: &Source) -> Result<()> {
+    validated(source).map(drop)
+}
+
+fn validated(source: &Source) -> Result<Model> {
     let model = Model::new(source)?;
     model.objection().map_or(Ok(()), |it| Err(it.to_owned()))?;
     let plain = plain::schema(&model, Names::Real);
-    apache_avro::Schema::parse(plain).map(drop).map_err(|error| error.to_string())
+    apache_avro::Schema::parse(plain).map_err(|error| error.to_string())?;
+    Ok(model)
 }
 
 pub(crate) fn normalize(source: &Source) -> Result<String> {
-    Ok(identify(source)?.text)
+    Ok(print(&Model::new(source)?, Style::Normalized))
 }
 
-pub(crate) fn formatted(source: &Source, _form: &str) -> Result<String> {
-    Ok(source.text.clone())
+/// As in Confluent's registry, the forms of other types of schema change nothing.
+pub(crate) fn formatted(source: &Source, form: &str) -> Result<String> {
+    match form.eq_ignore_ascii_case("resolved") {
+        true => Ok(print(&Model::new(source)?, Style::Resolved)),
+        false => Ok(source.text.clone()),
+    }
 }
+
+#[cfg(test)]
+mod tests;

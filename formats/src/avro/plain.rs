@@ -1,4 +1,5 @@
-//! A model as one schema for `apache-avro`: with its references inlined, and no logical types.
+//! A model as one schema for `apache-avro`: with its references inlined, and without logical types
+//! and the defaults of fields.
 
 use std::collections::HashSet;
 
@@ -8,9 +9,9 @@ use super::model::{Field, Id, Model, Type};
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Names {
-    /// The schema's own names and defaults are kept, so that they are validated.
+    /// The schema's own names are kept, so that they are validated.
     Real,
-    /// Names are numbers and there are no defaults, so that any old schema can be used.
+    /// Names are numbers, so that any old schema can be used.
     Numbered,
 }
 
@@ -66,8 +67,6 @@ impl Writer<'_> {
     fn field(&mut self, index: usize, field: &Field) -> Value {
         let is_real = self.names == Names::Real;
         let name = if is_real { field.name.clone() } else { numbered(index) };
-        let mut json = json!({ "name": name, "type": self.write(field.kind) });
-        field.default.iter().filter(|_| is_real).for_each(|it| json["default"] = it.clone());
-        json
+        json!({ "name": name, "type": self.write(field.kind) })
     }
 }
