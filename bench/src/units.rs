@@ -32,6 +32,11 @@ pub(crate) fn of_event(name: &str, figure: EventFigure) -> fn(f64) -> String {
     }
 }
 
+/// So many per second, with decimals only below 100.
+pub(crate) fn rate(per_s: f64) -> String {
+    if per_s < 100.0 { number(per_s) } else { whole(per_s) }
+}
+
 /// A number where room is short, as `1,500` or `20 k`.
 pub(crate) fn short(value: f64) -> String {
     if value.abs() < 9_999.5 {

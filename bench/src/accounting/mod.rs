@@ -3,6 +3,7 @@
 //! Owns the samples, one at each full second and one at the end. Knows a broker by its process id
 //! only, and no record. A figure that this host does not give is left out, never 0.
 
+mod brokers;
 pub(crate) mod host;
 mod listener;
 mod log_disks;
@@ -12,6 +13,7 @@ pub(crate) mod prometheus;
 
 use std::{ops::Add, time::Duration};
 
+pub(crate) use brokers::BrokerProcesses;
 pub(crate) use listener::{local_port, process_behind};
 pub(crate) use log_disks::{DiskSample, DiskSpent, LogDisks};
 pub(crate) use machine::{DiskActivity, Machine, disk_read_bytes};
@@ -27,6 +29,9 @@ pub(crate) struct Sample {
     pub(crate) broker: Option<Usage>,
     /// Context switches of its threads.
     pub(crate) broker_switches: Option<u64>,
+    /// How many brokers' processes have ended by now, other than in a scheduled fault.
+    #[serde(default)]
+    pub(crate) ended_brokers: usize,
     /// The load generator.
     pub(crate) client: Option<Usage>,
     /// The whole host.
@@ -86,20 +91,9 @@ impl Sample {
             idle: if is_known { [one.idle, two.idle].concat() } else { Vec::new() },
         };
         let broker_switches = both(self.broker_switches, other.broker_switches);
-        Self { broker: both(self.broker, other.broker), broker_switches, machine, ..self }
-    }
-
-    /// Now, at `at` since the start, of the processes `brokers` and a load generator that has used
-    /// `client`.
-    pub(crate) fn take(at: Duration, brokers: &[u32], client: Usage) -> Self {
-        let brokers = || brokers.iter().copied();
-        Self {
-            at,
-            broker: brokers().filter_map(Usage::of).reduce(Add::add),
-            broker_switches: brokers().filter_map(process::context_switches).reduce(Add::add),
-            client: Some(client),
-            machine: Machine::read(),
-        }
+        let ended_brokers = self.ended_brokers + other.ended_brokers;
+        let broker = both(self.broker, other.broker);
+        Self { broker, broker_switches, ended_brokers, machine, ..self }
     }
 
     /// What was used since `before`.

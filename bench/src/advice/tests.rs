@@ -75,6 +75,10 @@ fn best(run: &RunResult) -> &[Recommendation] {
     &run.advice.as_ref().expect("it was explored").recommendations
 }
 
+fn missed(run: &RunResult) -> String {
+    crate::conclusion::Conclusion::of(run).failure().map(|it| it.1).unwrap_or_default()
+}
+
 #[test]
 fn the_cheapest_settings_with_room_under_the_limit_win_for_each_acks() {
     let run = explored(27.0, Preference::Cpu, plausible);
@@ -86,7 +90,7 @@ fn the_cheapest_settings_with_room_under_the_limit_win_for_each_acks() {
     assert_eq!(proofs, [(Some(Phase::Continuous), true), (Some(Phase::Confirmation), false)]);
     assert!(!best(&run)[1].properties.contains("keeps"));
     assert!(best(&run)[0].properties.ends_with("linger.ms=5\ncompression.type=none\n"));
-    assert!(run.missed_limits().is_empty());
+    assert!(missed(&run).is_empty());
 }
 
 #[test]
@@ -135,7 +139,7 @@ fn an_earlier_stall_counts_but_slow_settings_do_not() {
         Phase::Effect if load.linger_ms < 20 => (STALL_US, 50.0),
         _ => plausible(phase, load),
     });
-    assert!(run.missed_limits()[0].contains("other loads stalled") && !best(&run)[0].confirmed);
+    assert!(missed(&run).contains("other loads stalled") && !best(&run)[0].confirmed);
     let run = explored(600.0, Preference::Cpu, |phase, load| match load.linger_ms {
         0 => (STALL_US, 50.0),
         _ => plausible(phase, load),
@@ -149,7 +153,7 @@ fn a_stall_in_one_continuous_run_counts_against_the_next() {
         Phase::Continuous if load.linger_ms == 20 => (STALL_US, 1.0),
         _ => plausible(phase, load),
     });
-    assert!(run.missed_limits()[0].contains("other loads stalled"));
+    assert!(missed(&run).contains("other loads stalled"));
 }
 
 #[test]
@@ -172,7 +176,7 @@ fn a_limit_that_nothing_keeps_is_missed_by_the_fastest_settings() {
     assert!(
         best(&run)[0].properties.contains("MISSES") && best(&run)[0].settings[2] == "linger.ms=0"
     );
-    assert_eq!(run.missed_limits().len(), 2);
+    assert_eq!(missed(&run).matches("no settings with").count(), 2);
 }
 
 #[test]

@@ -3,7 +3,6 @@
 
 use super::{
     effects::changed,
-    host,
     markup::{Element, element},
     points::Series,
     price::Price,
@@ -11,16 +10,14 @@ use super::{
     target_view::TargetView,
 };
 use crate::{
-    advice::{
-        client_name,
-        judge::{self, cpu_us, latency_us},
-    },
+    advice::judge::{self, cpu_us, latency_us},
+    conclusion::host_blame,
+    figure::Span,
     result::{Advice, Fit, Phase, Preference, Recommendation, TargetResult},
     units,
 };
 
 const PRICE: &str = "The price of acks=all";
-const BUFFER: &str = "buffer.memory";
 
 /// A recommendation with its confirming point.
 pub(crate) struct Winner<'w, 'r> {
@@ -56,12 +53,6 @@ fn verdict(fit: Fit, point: &TargetResult) -> &'static str {
     }
 }
 
-/// The question, as the title of a report.
-pub(crate) fn question(advice: &Advice) -> String {
-    let limit = units::duration(advice.question.max_latency_ms * 1e3);
-    format!("Which producer settings keep p{} under {limit}?", advice.question.percentile)
-}
-
 /// What the winner has, and the figure in which others can tie with it.
 fn goal(advice: &Advice) -> (&'static str, &'static str) {
     match advice.question.prefer {
@@ -89,18 +80,6 @@ pub(crate) fn rule(advice: &Advice) -> String {
 impl<'r> Winner<'_, 'r> {
     pub(crate) fn settings(&self) -> Settings {
         sweep::parsed(&self.best.settings)
-    }
-
-    /// The recommended settings other than `acks`.
-    pub(crate) fn choices(&self) -> String {
-        let mut choices = sweep::without(&self.settings(), &[ACKS]);
-        let buffer = |it: &'r TargetResult| it.client.get(BUFFER);
-        let present = self.present().and_then(buffer);
-        let raised = buffer(self.point).filter(|it| present.is_some_and(|old| old != *it));
-        if let Some(bytes) = raised.filter(|_| sweep::value(&choices, BUFFER).is_none()) {
-            choices.push((BUFFER.to_owned(), bytes.clone()));
-        }
-        sweep::text(&choices)
     }
 
     /// The point of the present settings, unless they are the recommended ones.
@@ -156,33 +135,6 @@ impl<'r> Winner<'_, 'r> {
             let note = format!("The maximum was measured with another client, {driver}.");
             element("p").with("class", "soft").text(note)
         })
-    }
-
-    /// The answer for its target and its `acks`, as the text before, in and after its emphasis.
-    pub(crate) fn claim(&self) -> [String; 3] {
-        let (name, best) = (&self.series.view.name, self.best);
-        let client = self.advice.client.as_deref().map(|it| format!("{} and ", client_name(it)));
-        let start = format!("On {name} with {}acks={}", client.unwrap_or_default(), best.acks);
-        let result = format!(": p{} is {}", self.advice.question.percentile, self.latency());
-        let worst = units::duration(latency_us(self.point).highest);
-        let verb = match (best.fit, best.is_present(), &best.unconfirmed_reason) {
-            (Fit::Misses, ..) => "no settings kept the limit. The closest are",
-            (_, true, _) => "keep your batching,",
-            (_, false, Some(_)) => "try",
-            (_, false, None) => "use",
-        };
-        let end = match (best.fit, &best.miss_reason, &best.unconfirmed_reason) {
-            (Fit::Misses, Some(reason), _) => format!(", but {reason}"),
-            (Fit::Misses, ..) if worst != self.latency() => {
-                format!(", and {worst} in the worst run")
-            }
-            (Fit::Meets | Fit::Barely, _, Some(reason)) => {
-                format!(". This is not confirmed, because {reason}")
-            }
-            (Fit::Barely, ..) => ", with little room to spare".to_owned(),
-            _ => String::new(),
-        };
-        [format!("{start}, {verb} "), self.choices(), format!("{result}{end}.")]
     }
 
     /// What the change of settings gains.
@@ -306,22 +258,19 @@ impl<'r> Winner<'_, 'r> {
     /// A card with the figures of `point`, and the `lines` of its settings.
     fn figures(&self, heading: Element, point: &TargetResult, lines: &str) -> Element {
         let batches = point.stored_batches.as_ref();
-        let other = match self.best.acks.as_str() {
-            "0" => ("p99 until sent", point.ack_latency_us.p99),
-            _ => ("p99 end-to-end", point.end_to_end_latency_us.as_ref().and_then(|it| it.p99)),
-        };
-        let latency_name =
-            format!("p{} {}", self.advice.question.percentile, sweep::latency_name(point));
+        let end_to_end = Span::EndToEnd.p(99.0);
+        let other = end_to_end.to_string();
+        let latency_name = Span::judged(point).p(self.advice.question.percentile).to_string();
         let latency = (latency_name.as_str(), units::duration(latency_us(point).median));
         let cpu = ("CPU per record", units::duration(cpu_us(point).median));
         let (large, small) = if self.saves_cpu() { (cpu, latency) } else { (latency, cpu) };
         let facts = [
             small,
-            (other.0, units::or_missing(other.1, units::duration)),
+            (other.as_str(), end_to_end.text(point)),
             ("records per batch", units::or_missing(batches.map(|it| it.records), units::number)),
             ("max. records/s", self.maximum(point)),
         ];
-        let facts = facts.into_iter().filter(|it| it.1 != units::MISSING);
+        let facts = facts.into_iter().filter(|it| it.1 != units::MISSING && it.0 != large.0);
         let meaning = format!("{}\n{}", large.0, self.runs(point));
         element("article")
             .child(heading)
@@ -354,7 +303,7 @@ impl<'r> Winner<'_, 'r> {
             .with("class", format!("card winner {}", self.series.view.tint))
             .children(self.best.ties.iter().map(tie))
             .child(aside("Can lose: ", self.best.can_lose.clone()))
-            .children(host::blame(self.point).map(|it| aside("Host: ", it + ".")))
+            .children(host_blame(self.point).map(|it| aside("Host: ", it + ".")))
     }
 
     /// Its card, and that of the present settings if they differ.
@@ -388,7 +337,7 @@ fn term((name, value): (&str, String)) -> Element {
     element("div").child(element("dt").text(name)).child(element("dd").text(value))
 }
 
-/// For each target: the answer, the price of `acks`, the findings, and the settings for weaker
+/// For each target: its cards, the price of `acks`, the findings, and the settings for weaker
 /// `acks`.
 pub(crate) fn answers(winners: &[Winner<'_, '_>]) -> Vec<Element> {
     let targets = winners.chunk_by(|one, next| std::ptr::eq(one.series, next.series));
@@ -396,9 +345,8 @@ pub(crate) fn answers(winners: &[Winner<'_, '_>]) -> Vec<Element> {
 }
 
 fn answer(safest: &Winner<'_, '_>, weaker: &[Winner<'_, '_>]) -> Element {
-    let ([before, settings, after], view) = (safest.claim(), &safest.series.view);
-    let claim = element("p").with("class", "claim").text(before);
-    let claim = claim.child(element("b").with("class", view.tint).text(settings)).text(after);
+    let view = &safest.series.view;
+    let name = element("h2").with("class", view.tint).text(&view.name);
     let soft = |text: &str| element("p").with("class", "soft").text(text);
     let seen = match safest.point.broker_cpu_us_per_record {
         Some(_) => "broker and clients",
@@ -411,7 +359,7 @@ fn answer(safest: &Winner<'_, '_>, weaker: &[Winner<'_, '_>]) -> Element {
         goal(safest.advice).0
     );
     let mut answer = element("div").with("class", "answer");
-    answer = answer.children([claim, soft(&about), safest.cards()]);
+    answer = answer.children([name, soft(&about), safest.cards()]);
     if let Some(table) = safest.price().table() {
         let sentence = safest.price().sentence().map(|it| element("p").text(it));
         answer = answer.child(element("h2").text(PRICE)).children(sentence).child(table);

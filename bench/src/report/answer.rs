@@ -1,71 +1,59 @@
 //! The top of a page: what was asked, and the answer.
 
 use super::{
-    advice, application, backlog, capacity, events, faults, floor, host,
+    application, backlog, floor,
     markup::{Element, element},
     sweep,
     target_view::{TargetView, durability},
-    trend,
 };
 use crate::{
-    result::{BacklogFigure, FaultKind, RunResult, TargetResult},
+    advice::judge::target_of,
+    conclusion::{Caveat, Conclusion, Kind, Sentence, Weight},
+    figure::{BROKER_CPU, COMMIT_RATE, Figure, GAP, LOST, MISHAPS, RATE, READ_RATE, Span},
+    result::RunResult,
     units,
 };
 
-/// What was measured, whether it counts, and what came out, in a sentence.
+/// The most caveats with one title on a page, other than notices. `summary.md` has all.
+const ALIKE_SHOWN: usize = 6;
+
+/// The question, and the conclusion of each run. A stressed figure has the colour of its view.
 pub(crate) fn heading(runs: &[&RunResult], views: &[TargetView<'_>]) -> Element {
-    let first = runs[0];
-    let mut loads: Vec<&str> = runs.iter().map(|run| run.manifest.load.as_str()).collect();
+    let mut loads: Vec<String> = runs.iter().map(|run| run.manifest.load.clone()).collect();
     loads.dedup();
     loads.retain(|load| !load.is_empty());
-    let (kicker, claim) = if events::are_present(views) {
-        ("Event report", None)
-    } else if application::is_all(views) {
-        ("Application report", application::claim(views))
-    } else if faults::are_present(views) {
-        ("Fault report", faults::claim(views))
-    } else if first.advice.is_some() {
-        ("Producer settings", None)
-    } else if capacity::is_all(runs) {
-        ("Capacity report", None)
-    } else if backlog::is_all(views) {
-        ("Backlog report", backlog::claim(views))
-    } else {
-        ("Latency report", claim(views))
-    };
-    let heading = element("header")
-        .child(element("p").with("class", "kicker").text(kicker))
-        .child(element("h1").text(title(first)))
-        .children(loads.iter().map(|load| element("p").with("class", "load").text(load)))
-        .children(clusters(runs).map(|it| element("p").with("class", "load").text(it)));
-    let whole = runs
-        .iter()
-        .filter(|run| !run.valid && run.targets.iter().all(|it| it.valid || it.point.is_some()));
-    let invalid = |run: &&RunResult| {
-        let reason = run.invalid_reason.as_deref().unwrap_or("no reason given");
-        warning("This run is invalid:", reason)
-    };
-    let cut = runs
-        .iter()
-        .filter_map(|run| Some(warning("This run was cut short:", run.cut_short.as_ref()?)));
-    let missed = runs
-        .iter()
-        .filter(|run| run.advice.is_none())
-        .flat_map(|run| run.missed_limits())
-        .take(MISSES_SHOWN);
-    let notices = runs
-        .iter()
-        .flat_map(|run| &run.notices)
-        .map(|it| element("p").with("class", "soft notice").text(format!("Notice: {it}.")));
-    let caveats = views.iter().flat_map(faults::caveats);
-    heading
-        .children(notices)
-        .children(whole.map(invalid))
-        .children(cut)
-        .children(trend::lines(runs).iter().map(|it| warning("Trend:", it)))
-        .children(missed.map(|it| warning("Limit missed:", &it)))
-        .children(claim)
-        .children(caveats.map(|it| element("p").with("class", "soft notice").text(it)))
+    let conclusions = Vec::from_iter(runs.iter().map(|run| Conclusion::of(run)));
+    let mut heading = element("header")
+        .child(element("p").with("class", "kicker").text(title(runs[0])))
+        .child(element("h1").text(&conclusions[0].question));
+    for (number, (run, conclusion)) in (1..).zip(runs.iter().zip(&conclusions)) {
+        let label = if runs.len() > 1 { format!("({number}) ") } else { String::new() };
+        let own = Vec::from_iter(views.iter().filter(|it| std::ptr::eq(it.run, *run)));
+        let alike = conclusion
+            .caveats
+            .chunk_by(|one, next| one.title == next.title && one.weight != Weight::Notice);
+        heading = heading
+            .children(conclusion.answer.iter().map(|it| claim(&label, it, &own)))
+            .children(alike.flat_map(|it| it.iter().take(ALIKE_SHOWN)).map(caveat));
+    }
+    let loads = loads.into_iter().chain(clusters(runs));
+    heading.children(loads.map(|it| element("p").with("class", "load").text(it)))
+}
+
+fn claim(label: &str, sentence: &Sentence, views: &[&TargetView<'_>]) -> Element {
+    let start = element("p").with("class", "claim").text(label);
+    sentence.parts.iter().fold(start, |claim, (text, side)| {
+        let Some(side) = side else { return claim.text(text) };
+        let view = views.iter().find(|it| target_of(it.target) == side);
+        claim.child(element("b").with("class", view.map_or("c0", |it| it.tint)).text(text))
+    })
+}
+
+fn caveat(caveat: &Caveat) -> Element {
+    match caveat.weight {
+        Weight::Warning => warning(caveat.title, &caveat.text),
+        _ => element("p").with("class", "soft notice").text(caveat),
+    }
 }
 
 /// The brokers and the replicas of the targets, with their names if they differ.
@@ -89,13 +77,10 @@ pub(crate) fn clusters(runs: &[&RunResult]) -> Option<String> {
     Some(Vec::from_iter(all.iter().map(|(name, shape)| format!("{name}: {shape}"))).join("; "))
 }
 
-/// The most missed limits above the answer. `junit.xml` has all.
-const MISSES_SHOWN: usize = 6;
-
 /// The name of the scenario, or else what the run is about.
 pub(crate) fn title(run: &RunResult) -> String {
-    if let Some(advice) = &run.advice {
-        return advice::question(advice);
+    if run.advice.is_some() {
+        return "Producer settings".to_owned();
     }
     if let Some(title) = application::title(run).filter(|_| run.scenario == "custom") {
         return title;
@@ -113,124 +98,63 @@ pub(crate) fn title(run: &RunResult) -> String {
     }
 }
 
-/// Targets that a sentence can hold; of more, the figures below it tell.
-const CLAIMED: usize = 3;
+fn warning(title: &str, text: &str) -> Element {
+    let title = element("strong").text(format!("{title}:"));
+    element("p").with("class", "warning").child(title).text(format!(" {text}"))
+}
 
-/// The answer in one sentence, of the targets whose figures count.
-fn claim(views: &[TargetView<'_>]) -> Option<Element> {
-    let counted = views.iter().filter(|it| it.invalid().is_none());
-    let counted: Vec<_> = counted
-        .filter_map(|it| Some((it, it.target.ack_latency_us.p99.filter(|p99| p99.is_finite())?)))
-        .collect();
-    let mut claim = element("p").with("class", "claim").text("99 % of records were acknowledged ");
-    for (at, (view, p99)) in counted.iter().enumerate() {
-        let before = match at {
-            0 => "within ",
-            _ if at + 1 == counted.len() => " and within ",
-            _ => ", within ",
-        };
-        let time = element("b").with("class", view.tint).text(units::duration(*p99));
-        claim = claim.text(before).child(time);
-        if views.len() > 1 {
-            claim = claim.text(format!(" by {}", view.name));
+/// The figures that people ask for first, beginning with the one that answers the question.
+fn main_figures(view: &TargetView<'_>) -> Vec<Figure> {
+    let (target, span) = (view.target, Span::judged(view.target));
+    let (median, tail, end_to_end) = (span.p(50.0), span.p(99.0), Span::EndToEnd.p(99.0));
+    let usual = [tail, median, span.p(99.9), span.max(), end_to_end, RATE, BROKER_CPU];
+    let first = match Kind::of(view.run) {
+        _ if target.has_application() => return application::card(target),
+        _ if target.has_backlog() => return vec![READ_RATE],
+        _ if span.of(target).is_none() => return vec![RATE, BROKER_CPU, LOST],
+        Kind::Faults => {
+            let first = if target.has_acks() { [GAP, span.max()] } else { [span.max(), median] };
+            return first.into_iter().chain([tail]).chain(MISHAPS).collect();
+        }
+        Kind::Transactions => vec![COMMIT_RATE, Span::Commit.p(99.0)],
+        Kind::Throughput | Kind::Sustainable => vec![RATE],
+        Kind::Queue => vec![end_to_end],
+        _ => Vec::new(),
+    };
+    let mishaps = MISHAPS.into_iter().filter(|it| it.of(target) > Some(0.0));
+    let mut figures: Vec<Figure> = Vec::new();
+    for figure in first.into_iter().chain(usual).chain(mishaps) {
+        if figures.iter().all(|it| it.to_string() != figure.to_string()) {
+            figures.push(figure);
         }
     }
-    (1..=CLAIMED).contains(&counted.len()).then(|| claim.text("."))
+    figures
 }
 
-fn warning(claim: &str, reason: &str) -> Element {
-    let claim = element("strong").text(claim);
-    element("p").with("class", "warning").child(claim).text(format!(" {reason}"))
-}
-
-/// The figures of one target that people ask for first.
+/// The main figures of one target.
 pub(crate) fn card(view: &TargetView<'_>) -> Element {
     let target = view.target;
     let invalid = view.invalid();
     let class = if invalid.is_some() { " invalid" } else { "" };
-    let duration = |us| units::or_missing(us, units::duration);
-    let (large, meaning, facts) = match faults::longest_gaps(target)
-        .split_first()
-        .filter(|_| !target.has_activities())
-    {
-        Some(((kind, us), others)) => (
-            duration(*us),
-            format!("without acks after a {}", kind.name()),
-            fault_facts(target, others),
-        ),
-        None if target.has_application() => application::card(target),
-        None if target.has_backlog() => {
-            let rate = backlog::median(target, BacklogFigure::BytesPerS);
-            (rate, "median read rate".to_owned(), backlog::facts(target))
-        }
-        None => (duration(target.ack_latency_us.p99), "p99 ack latency".to_owned(), facts(view)),
-    };
-    let fact = |(name, value): (&str, String)| {
+    let figures = main_figures(view);
+    let mut facts = Vec::from_iter(figures[1..].iter().map(|it| (it.to_string(), it.text(target))));
+    if target.has_backlog() {
+        facts.extend(backlog::facts(target));
+    }
+    let ratio = floor::ratio(view).map(|it| format!("\u{d7} {}", units::number(it)));
+    facts.extend(ratio.map(|it| ("p99 to fsync floor".to_owned(), it)));
+    let fact = |(name, value): (String, String)| {
         element("div").child(element("dt").text(name)).child(element("dd").text(value))
     };
-    let note = (!target.note.is_empty()).then(|| element("p").text(&target.note));
     element("article")
         .with("class", format!("card {}{class}", view.tint))
         .child(element("h2").text(&view.name))
         .children(view.product().map(|it| element("p").with("class", "product").text(it)))
         .children(view.runtime().map(|it| element("p").with("class", "soft").text(it)))
         .child(element("p").with("class", "soft").text(durability(target)))
-        .children(invalid.map(|reason| warning("Invalid result:", reason)))
-        .child(element("p").with("class", "large").text(large))
-        .child(element("p").with("class", "soft").text(meaning))
+        .children(invalid.map(|reason| warning("Invalid result", &reason)))
+        .child(element("p").with("class", "large").text(figures[0].text(target)))
+        .child(element("p").with("class", "soft").text(figures[0]))
         .child(element("dl").children(facts.into_iter().map(fact)))
-        .children(note)
-        .children(
-            host::blame(target)
-                .map(|it| element("p").with("class", "aside").text(format!("Here {it}."))),
-        )
-}
-
-/// The gaps of the `other` kinds of faults and of the hand-backs, and the delivery check.
-fn fault_facts(
-    target: &TargetResult,
-    others: &[(FaultKind, Option<f64>)],
-) -> Vec<(&'static str, String)> {
-    let duration = |value| units::or_missing(value, units::duration);
-    let gap = |(kind, us): &(FaultKind, Option<f64>)| match kind {
-        FaultKind::Kill => ("after a kill", duration(*us)),
-        FaultKind::Pause => ("in a pause", duration(*us)),
-        FaultKind::Restart => ("in a restart", duration(*us)),
-    };
-    let mut facts: Vec<_> = others.iter().map(gap).collect();
-    facts.extend(
-        faults::longest_hand_back_us(target).map(|us| ("at a hand-back", units::duration(us))),
-    );
-    let latency = &target.ack_latency_us;
-    let percentiles = [("p50 ack", latency.p50), ("p99 ack", latency.p99), ("max", latency.max)];
-    let room = percentiles.len() - facts.len();
-    facts.extend(percentiles.into_iter().take(room).map(|(name, us)| (name, duration(us))));
-    let delivery = &target.delivery;
-    let counts = [
-        ("lost", delivery.lost),
-        ("duplicated", delivery.duplicated),
-        ("reordered", delivery.reordered),
-    ];
-    facts.extend(counts.map(|(name, count)| (name, units::checked(target.checked(count)))));
-    facts
-}
-
-fn facts(view: &TargetView<'_>) -> Vec<(&'static str, String)> {
-    let target = view.target;
-    let duration = |value| units::or_missing(value, units::duration);
-    let latency = &target.ack_latency_us;
-    let mut facts = vec![
-        ("p50", duration(latency.p50)),
-        ("p99.9", duration(latency.p99_9)),
-        ("max", duration(latency.max)),
-    ];
-    if let Some(end_to_end) = &target.end_to_end_latency_us {
-        facts.push(("p99 end-to-end", duration(end_to_end.p99)));
-    }
-    facts.push(("records/s", units::whole(target.throughput_records_per_s)));
-    facts.push(("CPU per record", duration(target.broker_cpu_us_per_record)));
-    if let Some(ratio) = floor::ratio(view) {
-        facts.push(("p99 to fsync floor", format!("\u{d7} {}", units::number(ratio))));
-    }
-    facts
+        .children((!target.note.is_empty()).then(|| element("p").text(&target.note)))
 }

@@ -1,10 +1,11 @@
-//! The read of a backlog: lines for a terminal, the headline and a table of the repetitions.
+//! The read of a backlog: lines for a terminal, and a table of the repetitions.
 
 use super::{
     markup::{Element, element},
     target_view::TargetView,
 };
 use crate::{
+    figure::LOST,
     result::{BacklogFigure, TargetResult},
     units,
 };
@@ -19,8 +20,8 @@ fn title(figure: BacklogFigure) -> &'static str {
     match figure {
         BacklogFigure::BytesPerS => "read rate",
         BacklogFigure::DurationUs => "duration",
-        BacklogFigure::BrokerCpuUsPerRecord => "broker CPU per record",
-        BacklogFigure::ClientCpuUsPerRecord => "client CPU per record",
+        BacklogFigure::BrokerCpuUsPerRecord => "broker CPU per record read",
+        BacklogFigure::ClientCpuUsPerRecord => "client CPU per record read",
         BacklogFigure::DiskBytes => "read from disk",
     }
 }
@@ -66,28 +67,11 @@ pub(crate) fn lines(view: &TargetView<'_>) -> Vec<String> {
     (0..count).filter(|_| count > 1).map(line).collect()
 }
 
-/// The headline: the median rate of each valid target.
-pub(crate) fn claim(views: &[TargetView<'_>]) -> Option<Element> {
-    let valid: Vec<_> = views.iter().filter(|it| it.invalid().is_none()).collect();
-    let mut claim = element("p").with("class", "claim");
-    for (at, view) in valid.iter().enumerate() {
-        let before = match at {
-            0 => "Consumers read the backlog at ",
-            _ if at + 1 == valid.len() => " and at ",
-            _ => ", at ",
-        };
-        let rate = median(view.target, BacklogFigure::BytesPerS);
-        let rate = element("b").with("class", view.tint).text(rate);
-        claim = claim.text(before).child(rate).text(format!(" from {}", view.name));
-    }
-    (!valid.is_empty()).then(|| claim.text("."))
-}
-
 /// The medians other than the rate, for a target's card.
-pub(crate) fn facts(target: &TargetResult) -> Vec<(&'static str, String)> {
+pub(crate) fn facts(target: &TargetResult) -> Vec<(String, String)> {
     let others = BacklogFigure::ALL.into_iter().filter(|it| *it != BacklogFigure::BytesPerS);
-    let mut facts: Vec<_> = others.map(|it| (title(it), median(target, it))).collect();
-    facts.push(("records lost", units::checked(target.checked(target.delivery.lost))));
+    let mut facts: Vec<_> = others.map(|it| (title(it).to_owned(), median(target, it))).collect();
+    facts.push((LOST.to_string(), LOST.text(target)));
     facts
 }
 

@@ -147,7 +147,7 @@ fn table(views: &[TargetView<'_>]) -> Element {
         let name = element("th")
             .with("scope", "row")
             .text(view.label())
-            .child(small(view.invalid().map_or_else(|| durability(target), str::to_owned)))
+            .child(small(view.invalid().unwrap_or_else(|| durability(target))))
             .children((views.len() > 1).then(|| element("i").with("style", width)));
         let cells = columns
             .iter()

@@ -55,7 +55,7 @@ fn row(view: &TargetView<'_>) -> Vec<(String, String)> {
         ("started_at".to_owned(), run.manifest.started_at.clone()),
         ("name".to_owned(), view.name.clone()),
         ("valid".to_owned(), view.invalid().is_none().to_string()),
-        ("invalid_reason".to_owned(), view.invalid().unwrap_or_default().to_owned()),
+        ("invalid_reason".to_owned(), view.invalid().unwrap_or_default()),
         ("durability".to_owned(), target.durability.clone()),
         ("throughput_records_per_s".to_owned(), target.throughput_records_per_s.to_string()),
         ("throughput_bytes_per_s".to_owned(), target.throughput_bytes_per_s.to_string()),

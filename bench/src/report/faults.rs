@@ -1,4 +1,4 @@
-//! Faults in a report: the headline, a timeline for each target, the table, and the marks on other
+//! Faults in a report: a timeline for each target, the table, and the marks on other
 //! charts.
 
 use super::{
@@ -10,7 +10,7 @@ use super::{
     time_axis::{placed, points, warm_up},
 };
 use crate::{
-    result::{FaultDelivery, FaultKind, FaultResult, Second, TargetResult},
+    result::{FaultDelivery, FaultResult, Second, TargetResult},
     units,
 };
 
@@ -24,15 +24,10 @@ const MARK_PX: f64 = 2.0;
 /// cut off there, or it would flatten everything else.
 const HEADROOM: f64 = 1.5;
 
-/// The load from which a host counts as busy.
-const BUSY: f64 = 0.8;
-
-const SESSION_TIMEOUT: &str = "broker.session.timeout.ms";
-
 const COLUMNS: [&str; 9] = [
     "At",
-    "Without acks",
-    "At hand-back",
+    "Gap",
+    "Gap at hand-back",
     "Recovered after",
     "Acked",
     "Lost",
@@ -46,78 +41,9 @@ pub(crate) fn are_present(views: &[TargetView<'_>]) -> bool {
     views.iter().any(|it| !it.target.faults.is_empty())
 }
 
-/// The longest gap in microseconds for each kind of fault that `target` had.
-pub(crate) fn longest_gaps(target: &TargetResult) -> Vec<(FaultKind, Option<f64>)> {
-    let longest = |kind: FaultKind| {
-        let mut faults = target.faults.iter().filter(|it| it.kind == kind).peekable();
-        faults.peek()?;
-        Some((kind, faults.filter_map(gap_us).reduce(f64::max)))
-    };
-    FaultKind::ALL.into_iter().filter_map(longest).collect()
-}
-
 /// The length of a fault's longest gap in microseconds.
 pub(crate) fn gap_us(fault: &FaultResult) -> Option<f64> {
     fault.longest_gap.map(|gap| gap.length_us)
-}
-
-/// The longest gap in microseconds at any hand-back of leadership.
-pub(crate) fn longest_hand_back_us(target: &TargetResult) -> Option<f64> {
-    target.faults.iter().filter_map(|it| it.hand_back_gap_us).reduce(f64::max)
-}
-
-/// Adds a sentence that has the gap of each target after `start`, unless there is no gap.
-fn sentence(mut claim: Element, start: &str, gaps: &[(&TargetView<'_>, f64)]) -> Element {
-    for (at, (view, us)) in gaps.iter().enumerate() {
-        let before = match at {
-            0 => start,
-            _ if at + 1 == gaps.len() => " and for ",
-            _ => ", for ",
-        };
-        let time = element("b").with("class", view.tint).text(units::duration(*us));
-        claim = claim.text(before).child(time).text(format!(" on {}", view.name));
-    }
-    if gaps.is_empty() { claim } else { claim.text(".") }
-}
-
-/// The headline: the longest gap of each valid target for the first kind of fault and for the
-/// hand-backs, and the check.
-pub(crate) fn claim(views: &[TargetView<'_>]) -> Option<Element> {
-    let valid = || views.iter().filter(|it| it.invalid().is_none());
-    let (kind, _) = *longest_gaps(valid().next()?.target).first()?;
-    let gap = |view: &TargetView<'_>| longest_gaps(view.target).iter().find(|it| it.0 == kind)?.1;
-    let gaps: Vec<_> = valid().filter_map(|view| Some((view, gap(view)?))).collect();
-    let start = format!("After a {}, acknowledgements stopped for ", kind.name());
-    let claim = sentence(element("p").with("class", "claim"), &start, &gaps);
-    let hand_backs: Vec<_> =
-        valid().filter_map(|view| Some((view, longest_hand_back_us(view.target)?))).collect();
-    let claim = sentence(claim, " Handing leadership back stopped them for ", &hand_backs);
-    let is_clean = views.iter().all(|view| {
-        let delivery = &view.target.delivery;
-        view.invalid().is_none()
-            && view.target.unread_records == 0
-            && delivery.lost + delivery.duplicated + delivery.reordered == 0
-    });
-    let check = if is_clean { " No record was lost, duplicated or reordered." } else { "" };
-    (!gaps.is_empty()).then(|| claim.text(check))
-}
-
-/// What else than the broker has lengthened the gaps of a target, a sentence each.
-pub(crate) fn caveats(view: &TargetView<'_>) -> Vec<String> {
-    let (target, name) = (view.target, &view.name);
-    let timeout_ms = target.broker.get(SESSION_TIMEOUT).and_then(|it| it.parse::<f64>().ok());
-    let sudden = target.faults.iter().filter(|it| it.kind != FaultKind::Restart);
-    let longest_us = sudden.filter_map(gap_us).fold(0.0, f64::max);
-    let timeout = timeout_ms.filter(|ms| longest_us >= ms * 500.0).map(|ms| {
-        let timeout = units::duration(ms * 1e3);
-        format!("{name} replaces a silent leader only after its {SESSION_TIMEOUT} of {timeout}.")
-    });
-    let loads = || target.seconds.iter().filter(|it| !it.warm_up).flat_map(|it| &it.core_loads);
-    let busy = loads().sum::<f64>() / loads().count().max(1) as f64;
-    let busy = (busy >= BUSY && !target.faults.is_empty()).then(|| {
-        format!("The CPUs were {:.0} % busy with {name}, which lengthens its gaps.", busy * 100.0)
-    });
-    timeout.into_iter().chain(busy).collect()
 }
 
 /// One line for each fault of a target, for a terminal.
@@ -129,6 +55,7 @@ pub(crate) fn lines(view: &TargetView<'_>) -> Vec<String> {
             view.target.checked(it).map_or_else(|| units::checked(None), |_| it.to_string())
         });
         let gap = gap_us(fault).map(|us| units::duration(us) + " without acknowledgements");
+        let no_gap = if view.target.has_acks() { "no record waited" } else { "acks=0" };
         let hand_back =
             fault.hand_back_gap_us.map(|us| format!("; {} at the hand-back", units::duration(us)));
         format!(
@@ -137,12 +64,12 @@ pub(crate) fn lines(view: &TargetView<'_>) -> Vec<String> {
             view.name,
             title(fault, view.target),
             seconds(fault.at_s),
-            gap.as_deref().unwrap_or("no record waited"),
+            gap.as_deref().unwrap_or(no_gap),
             units::whole(acknowledged as f64),
             hand_back.unwrap_or_default(),
         )
     };
-    view.target.faults.iter().map(line).chain(caveats(view)).collect()
+    view.target.faults.iter().map(line).collect()
 }
 
 fn title(fault: &FaultResult, target: &TargetResult) -> String {

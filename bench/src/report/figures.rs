@@ -5,106 +5,64 @@ use super::{
     target_view::TargetView,
 };
 use crate::{
-    result::{Latency, TargetResult},
+    figure::{self, BROKER_CPU, FAILED, Figure, RATE, SENT, Span, Statistic},
     units,
 };
-
-/// A line of a table: its name, and the cell that it has of each target or latency.
-type Figure<Of = TargetResult> = (&'static str, fn(&Of) -> String);
 
 /// The longest name that fits above one of two columns in half a page.
 const HALF_PAGE_NAME_LETTERS: usize = 11;
 
-/// The same lines for each latency.
-const LATENCY: [Figure<Latency>; 8] = [
-    ("p50", |it| units::or_missing(it.p50, units::duration)),
-    ("p90", |it| units::or_missing(it.p90, units::duration)),
-    ("p99", |it| units::or_missing(it.p99, units::duration)),
-    ("p99.9", |it| units::or_missing(it.p99_9, units::duration)),
-    ("p99.99", |it| units::or_missing(it.p99_99, units::duration)),
-    ("max", |it| units::or_missing(it.max, units::duration)),
-    ("mean", |it| units::or_missing(it.mean, units::duration)),
-    ("records", |it| units::whole(it.count as f64)),
-];
+const PERCENTILES: [f64; 5] = [50.0, 90.0, 99.0, 99.9, 99.99];
 
 const THROUGHPUT: [Figure; 7] = [
-    ("records/s", |it| units::whole(it.throughput_records_per_s)),
-    ("bytes/s", |it| units::bytes(it.throughput_bytes_per_s)),
-    ("records per batch", |it| {
-        units::or_missing(
-            it.records_per_batch.or_else(|| Some(it.stored_batches.as_ref()?.records)),
-            units::number,
-        )
-    }),
-    ("batches per request", |it| units::or_missing(it.batches_per_request, units::number)),
-    ("throttle time", |it| {
-        units::or_missing(it.throttling.map(|it| it.total_ms as f64 * 1e3), units::duration)
-    }),
-    ("stored batch size", |it| {
-        units::or_missing(it.stored_batches.as_ref().map(|it| it.bytes), units::bytes)
-    }),
-    ("stored bytes per byte", |it| {
-        units::or_missing(it.stored_batches.as_ref().map(|it| it.stored_ratio), units::number)
-    }),
+    RATE,
+    figure::BYTE_RATE,
+    figure::BATCH_RECORDS,
+    figure::REQUEST_BATCHES,
+    figure::THROTTLE_TIME,
+    figure::STORED_BATCH,
+    figure::STORED_RATIO,
 ];
 
-const COMMITS: [Figure; 4] = [
-    ("commits/s", |it| units::or_missing(it.commits_per_s, units::number)),
-    ("commit p50", |it| commit(it, |latency| latency.p50)),
-    ("commit p99", |it| commit(it, |latency| latency.p99)),
-    ("commit max", |it| commit(it, |latency| latency.max)),
-];
+const COMMITS: [Figure; 4] =
+    [figure::COMMIT_RATE, Span::Commit.p(50.0), Span::Commit.p(99.0), Span::Commit.max()];
 
 const DELIVERY: [Figure; 7] = [
-    ("sent", |it| units::whole(it.delivery.sent as f64)),
-    ("acknowledged", |it| units::whole(it.delivery.acknowledged as f64)),
-    ("lost", |it| units::checked(it.checked(it.delivery.lost))),
-    ("duplicated", |it| units::checked(it.checked(it.delivery.duplicated))),
-    ("reordered", |it| units::checked(it.checked(it.delivery.reordered))),
-    ("failed", |it| units::whole(it.delivery.failed as f64)),
-    ("delivered", |it| units::bytes(it.delivery.delivered_bytes as f64)),
+    SENT,
+    figure::ACKNOWLEDGED,
+    figure::LOST,
+    figure::DUPLICATED,
+    figure::REORDERED,
+    FAILED,
+    figure::DELIVERED,
 ];
 
-const APPLICATION: [Figure; 6] = [
-    ("sent", |it| units::whole(it.delivery.sent as f64)),
-    ("failed", |it| units::whole(it.delivery.failed as f64)),
-    ("unanswered", |it| units::count(it.unanswered_records)),
-    ("repeated replies", |it| units::count(it.repeated_replies)),
-    ("late replies", |it| units::count(it.late_replies)),
-    ("greatest lag", |it| units::count(it.lag_max_records)),
+const APPLICATION: [Figure; 6] =
+    [SENT, FAILED, figure::UNANSWERED, figure::REPEATED, figure::LATE, figure::LAG];
+
+const COST: [Figure; 4] = [BROKER_CPU, figure::CLIENT_CPU, figure::HOST_CPU, figure::BROKER_MEMORY];
+
+/// Each figure with its key in a target's estimates.
+const ESTIMATES: [(Figure, &str); 6] = [
+    (RATE, "throughput_records_per_s"),
+    (Span::Ack.p(50.0), "ack_p50_us"),
+    (Span::Ack.p(99.0), "ack_p99_us"),
+    (Span::Ack.p(99.9), "ack_p99_9_us"),
+    (Span::EndToEnd.p(99.0), "end_to_end_p99_us"),
+    (BROKER_CPU, "broker_cpu_us_per_record"),
 ];
-
-const COST: [Figure; 4] = [
-    ("broker CPU per record", |it| units::or_missing(it.broker_cpu_us_per_record, units::duration)),
-    ("client CPU per record", |it| units::or_missing(it.client_cpu_us_per_record, units::duration)),
-    ("host CPU per record", |it| {
-        units::or_missing(it.host.and_then(|it| it.cpu_us_per_record), units::duration)
-    }),
-    ("peak broker memory", |it| {
-        units::or_missing(it.broker_resident_bytes.map(|it| it as f64), units::bytes)
-    }),
-];
-
-const ESTIMATES: [Figure; 5] = [
-    ("records/s", |it| estimate(it, "throughput_records_per_s", units::short)),
-    ("p50", |it| estimate(it, "ack_p50_us", units::duration)),
-    ("p99", |it| estimate(it, "ack_p99_us", units::duration)),
-    ("p99.9", |it| estimate(it, "ack_p99_9_us", units::duration)),
-    ("broker CPU per record", |it| estimate(it, "broker_cpu_us_per_record", units::duration)),
-];
-
-fn commit(target: &TargetResult, pick: fn(&Latency) -> Option<f64>) -> String {
-    units::or_missing(target.commit_latency_us.as_ref().and_then(pick), units::duration)
-}
-
-fn estimate(target: &TargetResult, key: &str, format: fn(f64) -> String) -> String {
-    let Some(it) = target.estimates.get(key) else { return units::MISSING.to_owned() };
-    format!("{} ({} to {})", format(it.median), format(it.low), format(it.high))
-}
 
 /// Medians of repetitions with their intervals, where there were enough of them.
 pub(crate) fn estimates(views: &[TargetView<'_>]) -> Option<Element> {
-    let table = group("Median (95 % bootstrap interval)", &ESTIMATES, views);
+    let rows = ESTIMATES.map(|(figure, key)| {
+        let cell = |view: &TargetView<'_>| {
+            let Some(it) = view.target.estimates.get(key) else { return units::MISSING.to_owned() };
+            let [median, low, high] = [it.median, it.low, it.high].map(figure.format());
+            format!("{median} ({low} to {high})")
+        };
+        row(&figure.to_string(), figure.meaning(), views.iter().map(cell))
+    });
+    let table = table("Median (95 % bootstrap interval)", views, rows);
     let are_known = views.iter().any(|it| !it.target.estimates.is_empty());
     are_known.then(|| element("div").with("class", "scroll estimates").child(table))
 }
@@ -112,14 +70,6 @@ pub(crate) fn estimates(views: &[TargetView<'_>]) -> Option<Element> {
 /// A table for each kind of figure; they stand in two columns as long as the targets fit in half a
 /// page.
 pub(crate) fn tables(views: &[TargetView<'_>]) -> Element {
-    let ack = latency("Ack latency", views, |it| Some(&it.ack_latency_us));
-    let has_consumer = views.iter().any(|it| it.target.end_to_end_latency_us.is_some());
-    let end_to_end = has_consumer
-        .then(|| latency("End-to-end latency", views, |it| it.end_to_end_latency_us.as_ref()));
-    let service = latency("Service time", views, |it| Some(&it.service_latency_us));
-    let has_replies = views.iter().any(|it| it.target.reply_latency_us.is_some());
-    let replies =
-        has_replies.then(|| latency("Reply latency", views, |it| it.reply_latency_us.as_ref()));
     let has_application = views.iter().all(|it| it.target.has_application());
     let delivery: &[Figure] = if has_application { &APPLICATION } else { &DELIVERY };
     let has_commits = views.iter().any(|it| it.target.commits_per_s.is_some());
@@ -128,10 +78,10 @@ pub(crate) fn tables(views: &[TargetView<'_>]) -> Element {
             && views.iter().all(|it| it.name.chars().count() <= HALF_PAGE_NAME_LETTERS);
     element("div")
         .with("class", if fits { "pair" } else { "scroll" })
-        .children(replies)
-        .child(ack)
-        .children(end_to_end)
-        .children((!has_application).then_some(service))
+        .children(latency("Reply latency", Span::Reply, views))
+        .children(latency("Ack latency", Span::Ack, views))
+        .children(latency("End-to-end latency", Span::EndToEnd, views))
+        .children(latency("Service latency", Span::Service, views).filter(|_| !has_application))
         .child(group("Delivery (records)", delivery, views))
         .child(group("Throughput", &THROUGHPUT, views))
         .children(has_commits.then(|| group("Transactions", &COMMITS, views)))
@@ -143,21 +93,21 @@ pub(crate) fn delivery(views: &[TargetView<'_>]) -> Element {
     element("div").with("class", "scroll").child(group("Records", &DELIVERY, views))
 }
 
-fn latency(
-    title: &str,
-    views: &[TargetView<'_>],
-    pick: fn(&TargetResult) -> Option<&Latency>,
-) -> Element {
-    let rows = LATENCY.map(|(name, figure)| {
-        let cell =
-            |it: &TargetView<'_>| pick(it.target).map_or_else(|| units::MISSING.to_owned(), figure);
-        row(name, views.iter().map(cell))
+fn latency(title: &str, span: Span, views: &[TargetView<'_>]) -> Option<Element> {
+    let statistics = PERCENTILES.map(Statistic::Percentile).into_iter();
+    let rows = statistics.chain([Statistic::Max, Statistic::Mean]).map(|statistic| {
+        let cells = views.iter().map(|it| Figure::Latency(span, statistic).text(it.target));
+        row(&statistic.to_string(), span.meaning(), cells)
     });
-    table(title, views, rows)
+    let counts = views.iter().map(|it| units::count(span.of(it.target).map(|it| it.count)));
+    let rows = rows.chain([row("records", "The records that were timed", counts)]);
+    views.iter().any(|it| span.of(it.target).is_some()).then(|| table(title, views, rows))
 }
 
 fn group(title: &str, figures: &[Figure], views: &[TargetView<'_>]) -> Element {
-    let row = |(name, figure): &Figure| row(name, views.iter().map(|it| figure(it.target)));
+    let row = |figure: &Figure| {
+        row(&figure.to_string(), figure.meaning(), views.iter().map(|it| figure.text(it.target)))
+    };
     table(title, views, figures.iter().map(row))
 }
 
@@ -179,7 +129,8 @@ fn table(
         .child(element("tbody").children(rows))
 }
 
-fn row(name: &str, cells: impl Iterator<Item = String>) -> Element {
+fn row(name: &str, meaning: &str, cells: impl Iterator<Item = String>) -> Element {
     let cells = cells.map(|it| element("td").text(it));
-    element("tr").child(element("th").with("scope", "row").text(name)).children(cells)
+    let name = element("th").with("scope", "row").with("title", meaning).text(name);
+    element("tr").child(name).children(cells)
 }

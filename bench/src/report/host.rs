@@ -9,35 +9,14 @@ use super::{
     target_view::TargetView,
 };
 use crate::{
-    advice::judge::is_end_to_end,
+    conclusion::host_blame,
+    figure::Span,
     result::{PartitionFigures, TargetResult},
     units,
 };
 
-/// From this share of the distance between the median and a percentile, a delay explains it.
-const MOST: f64 = 0.5;
-
 /// The most bars of a chart of partitions. With more partitions, it has the busiest.
 const BARS: usize = 100;
-
-/// A sentence if the host, and not the broker, explains the tail of `target`.
-pub(crate) fn blame(target: &TargetResult) -> Option<String> {
-    let end_to_end = target.end_to_end_latency_us.as_ref().filter(|_| is_end_to_end(target));
-    let (host, latency) = (target.host?, end_to_end.unwrap_or(&target.ack_latency_us));
-    let causes = [
-        ("stalls of the host", host.stall_p99_us, "p99", latency.p99),
-        ("waits for a busy CPU", host.cpu_wait_p99_us, "p99", latency.p99),
-        ("stalls of the host", host.stall_p99_9_us, "p99.9", latency.p99_9),
-    ];
-    causes.into_iter().find_map(|(cause, floor_us, name, measured_us)| {
-        (floor_us > 0.0 && floor_us >= (measured_us? - latency.p50?) * MOST).then(|| {
-            format!(
-                "{cause} explain the tail: alone they give a {name} of {}",
-                units::duration(floor_us)
-            )
-        })
-    })
-}
 
 /// What the timer saw during the loads of `target`, in full sentences.
 pub(crate) fn verdict(target: &TargetResult) -> Option<String> {
@@ -51,9 +30,11 @@ pub(crate) fn verdict(target: &TargetResult) -> Option<String> {
             units::duration(host.longest_stall_us)
         ),
     };
-    Some(match blame(target) {
+    Some(match host_blame(target) {
         Some(blame) => format!("{seen}. Here {blame}."),
-        None if host.stalls == 0 || target.ack_latency_us.p99.is_none() => format!("{seen}."),
+        None if host.stalls == 0 || Span::judged(target).p(99.0).of(target).is_none() => {
+            format!("{seen}.")
+        }
         None => format!("{seen}. That does not explain the tail."),
     })
 }

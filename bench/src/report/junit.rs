@@ -1,46 +1,25 @@
-//! A result as JUnit XML, which CI systems show as tests: the validity of each target, and each
-//! limit.
+//! A result as JUnit XML, which CI systems show as tests: a case for each check of its conclusion.
 
 use super::markup::{Element, element};
-use crate::result::RunResult;
-
-/// A test's name, and why it failed.
-type Case = (String, Option<String>);
-
-fn cases(run: &RunResult) -> Vec<Case> {
-    let mut cases = vec![
-        ("the run is complete".to_owned(), run.cut_short.clone()),
-        ("the run is valid".to_owned(), run.invalid_reason.clone()),
-    ];
-    if run.advice.is_some() || run.manifest.goal.is_some() {
-        let missed = Some(run.missed_limits().join("; ")).filter(|it| !it.is_empty());
-        cases.push(("the latency limit can be kept".to_owned(), missed));
-        return cases;
-    }
-    for target in &run.targets {
-        cases.push((format!("{} is valid", target.name), target.invalid_reason.clone()));
-        for check in &target.limits {
-            cases.push((
-                format!("{} keeps {}", target.name, check.limit),
-                (!check.holds).then(|| check.outcome.clone()),
-            ));
-        }
-    }
-    cases
-}
+use crate::{
+    conclusion::{Check, Conclusion, Weight},
+    result::RunResult,
+};
 
 fn suite(run: &RunResult) -> Element {
-    let cases = cases(run);
-    let case = |(name, failure): &Case| {
+    let conclusion = Conclusion::of(run);
+    let case = |Check { name, failure, .. }: &Check| {
         let failure = failure.as_ref().map(|it| element("failure").with("message", it).text(it));
         element("testcase").with("classname", &run.scenario).with("name", name).children(failure)
     };
+    let text = conclusion.lines(Weight::Notice).join("\n").replace('\u{a0}', " ");
     element("testsuite")
         .with("name", &run.scenario)
-        .with("tests", cases.len())
-        .with("failures", cases.iter().filter(|it| it.1.is_some()).count())
+        .with("tests", conclusion.checks.len())
+        .with("failures", conclusion.checks.iter().filter(|it| it.failure.is_some()).count())
         .with("errors", 0)
-        .children(cases.iter().map(case))
+        .children(conclusion.checks.iter().map(case))
+        .child(element("system-out").text(text))
 }
 
 /// A test suite for each run.

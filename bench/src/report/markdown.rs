@@ -3,10 +3,14 @@
 use millrace_base::text::escape_controls;
 
 use super::{
-    advice, answer, application, backlog, capacity, events, faults, host, points::Series, preheat,
-    summary, sweep, target_view::TargetView, trend,
+    advice, answer, application, backlog, capacity, events, faults, points::Series, preheat,
+    shown::shown, summary, sweep, target_view::TargetView,
 };
-use crate::{result::RunResult, units};
+use crate::{
+    conclusion::{Conclusion, Sentence},
+    figure::{BROKER_CPU, DUPLICATED, LOST, RATE, Span},
+    result::RunResult,
+};
 
 /// `text` as Markdown that shows it unchanged, on one line.
 fn plain(text: &str) -> String {
@@ -34,38 +38,34 @@ fn table(rows: &[Vec<String>]) -> String {
     lines.join("\n")
 }
 
-fn figures(views: &[TargetView<'_>]) -> Vec<Vec<String>> {
-    let row = |view: &TargetView<'_>| {
-        let (target, ack) = (view.target, &view.target.ack_latency_us);
-        let end_to_end = target.end_to_end_latency_us.as_ref().and_then(|it| it.p99);
-        let times = [ack.p50, ack.p99, ack.p99_9, end_to_end, target.broker_cpu_us_per_record];
-        let mut cells = vec![view.label(), units::whole(target.throughput_records_per_s)];
-        cells.extend(times.map(|it| units::or_missing(it, units::duration)));
-        let counts = [target.delivery.lost, target.delivery.duplicated];
-        cells.push(counts.map(|it| units::checked(target.checked(it))).join(" / "));
-        cells
+fn sentence(sentence: &Sentence) -> String {
+    let part = |(text, side): &(String, Option<String>)| match side {
+        Some(_) => format!("**{}**", plain(text)),
+        None => plain(text),
     };
-    let titles = [
-        "Target",
-        "Records/s",
-        "Ack p50",
-        "p99",
-        "p99.9",
-        "End-to-end p99",
-        "Broker CPU per record",
-        "Lost / duplicated",
-    ];
-    std::iter::once(titles.map(str::to_owned).to_vec()).chain(views.iter().map(row)).collect()
+    sentence.parts.iter().map(part).collect()
+}
+
+fn figures(views: &[TargetView<'_>]) -> Vec<Vec<String>> {
+    let [ack, end_to_end] = [Span::Ack, Span::EndToEnd];
+    let mut figures = vec![RATE, ack.p(50.0), ack.p(99.0), ack.p(99.9)];
+    figures.extend([end_to_end.p(50.0), end_to_end.p(99.0), BROKER_CPU]);
+    figures.retain(|figure| views.iter().any(|it| figure.of(it.target).is_some()));
+    figures.extend([LOST, DUPLICATED]);
+    let row = |view: &TargetView<'_>| {
+        [view.label()].into_iter().chain(figures.iter().map(|it| it.text(view.target))).collect()
+    };
+    let titles = ["Target".to_owned()].into_iter().chain(figures.iter().map(ToString::to_string));
+    [titles.collect()].into_iter().chain(views.iter().map(row)).collect()
 }
 
 fn advised(all: &[Series<'_>], blocks: &mut Vec<String>) {
     let winners = advice::winners(all);
     if winners.is_empty() {
-        return blocks.push("No recommendation: the run has confirmed no settings.".to_owned());
+        return;
     }
     for own in winners.chunk_by(|one, next| one.best.target == next.best.target) {
-        let [before, settings, after] = own[0].claim().map(|it| plain(&it));
-        blocks.push(format!("{before}**{settings}**{after}"));
+        blocks.push(format!("### {}", plain(&own[0].best.target)));
         let findings =
             own[0].findings().into_iter().map(|it| format!("- **{}.** {}", it.0, plain(&it.1)));
         blocks.push(findings.collect::<Vec<_>>().join("\n"));
@@ -78,26 +78,24 @@ fn advised(all: &[Series<'_>], blocks: &mut Vec<String>) {
 }
 
 fn blocks(run: &RunResult) -> Vec<String> {
+    let conclusion = Conclusion::of(run);
+    let run = &shown(run);
     let (views, all) = (TargetView::all(&[run]), Series::all(&[run]));
-    let mut blocks = vec![format!("## {}", plain(&answer::title(run))), plain(&run.manifest.load)];
+    let title = format!("{}: {}", answer::title(run), conclusion.question);
+    let mut blocks = vec![format!("## {}", plain(&title))];
+    blocks.extend(conclusion.answer.iter().map(sentence));
+    blocks.extend(
+        conclusion.caveats.iter().map(|it| format!("**{}:** {}", it.title, plain(&it.text))),
+    );
+    blocks.push(plain(&run.manifest.load));
     blocks.extend(answer::clusters(&[run]).map(|it| plain(&it)));
-    let mut warn = |title: &str, text: &str| blocks.push(format!("**{title}:** {}", plain(text)));
-    run.invalid_reason.iter().for_each(|it| warn("Invalid", it));
-    run.cut_short.iter().for_each(|it| warn("Cut short", it));
-    run.missed_limits().iter().for_each(|it| warn("Limit missed", it));
-    run.notices.iter().for_each(|it| warn("Notice", it));
-    trend::lines(&[run]).iter().for_each(|it| warn("Trend", it));
-    if let busy @ 1.. = run.loads_on_a_busy_disk() {
-        warn("Busy disk", &format!("The disk was not idle before {busy} of the loads."));
-    }
-    blocks.extend(summary::knees(run).iter().map(|it| plain(it)));
     if let Some(found) = &run.advice {
         advised(&all, &mut blocks);
         blocks.push(plain(&advice::rule(found)));
         return blocks;
     }
     if application::is_all(&views) {
-        blocks.push(indented(summary::render_summary(run).lines()));
+        blocks.push(indented(summary::figure_lines(run).iter().map(String::as_str)));
         blocks.push(table(&application::rows(&application::Series::all(&views))));
         return blocks;
     }
@@ -113,20 +111,11 @@ fn blocks(run: &RunResult) -> Vec<String> {
         blocks.push(table(&events::cells(&views)));
     }
     blocks.push(if backlog::is_all(&views) {
-        plain(&summary::render_summary(run))
+        indented(summary::figure_lines(run).iter().map(String::as_str))
     } else {
         table(&figures(&views))
     });
-    for view in &views {
-        let throttling = view.target.throttling.map(|it| it.to_string());
-        let blame = host::blame(view.target)
-            .into_iter()
-            .chain(throttling)
-            .map(|it| format!("{}: {it}", view.name));
-        blocks.extend(
-            faults::lines(view).into_iter().chain(blame).map(|it| format!("- {}", plain(&it))),
-        );
-    }
+    blocks.extend(views.iter().flat_map(faults::lines).map(|it| format!("- {}", plain(&it))));
     blocks
 }
 

@@ -1,8 +1,9 @@
 //! What a run found, for people to read: a page, a table for spreadsheets, a line.
 //!
-//! Owns how a figure looks. Knows nothing of how it was measured: all it sees is [`crate::result`].
-//! Pure functions, so the same result gives the same bytes. A page needs neither network nor
-//! script, and a figure that is missing is a dash or a gap in it, never a zero.
+//! Owns how a figure looks. Knows nothing of how it was measured, and draws no conclusion: all it
+//! sees is [`crate::result`] and [`crate::conclusion`]. Pure functions, so the same result gives
+//! the same bytes. A page needs neither network nor script, and a figure that is missing is a dash
+//! or a gap in it, never a zero.
 
 mod advice;
 mod answer;
@@ -34,13 +35,13 @@ mod preheat;
 mod price;
 mod repetitions;
 mod settings_page;
+mod shown;
 mod stages;
 mod summary;
 mod sweep;
 mod target_view;
 mod time_axis;
 mod timeline;
-mod trend;
 
 pub use csv::render_csv;
 pub(crate) use floor::NAME as FLOOR_NAME;

@@ -10,7 +10,7 @@ use super::{
     markup::{Element, element},
     percentiles::{self, Curve},
     points::{self, Series},
-    stages, summary,
+    stages,
     sweep::{self, Settings},
     target_view::{TINTS, TargetView},
 };
@@ -33,20 +33,18 @@ const CURVES_MAX: usize = TINTS.len();
 
 /// The page up to its tables.
 pub(crate) fn top(runs: &[&RunResult], all: &[Series<'_>]) -> Element {
-    let main = element("main").child(answer::heading(runs, &[]));
+    let main = element("main")
+        .child(answer::heading(runs, &Vec::from_iter(all.iter().map(|it| it.view.clone()))));
     if let Some(advice) = runs.iter().find_map(|it| it.advice.as_ref()) {
         return exploration(main, all, advice);
     }
-    let knees = runs.iter().flat_map(|run| summary::knees(run));
     let is_search = runs.iter().any(|run| run.manifest.goal.is_some());
     let pareto = points::rates_differ(all)
         .then(|| section("Throughput against latency", PARETO_NOTE).child(points::pareto(all)));
     if !is_search {
         return swept(main, all).children(pareto);
     }
-    main.children(knees.map(|it| element("p").with("class", "claim").text(it)))
-        .child(element("p").with("class", "load").text(KNEE_RULE))
-        .children(pareto)
+    main.child(element("p").with("class", "load").text(KNEE_RULE)).children(pareto)
 }
 
 fn exploration(main: Element, all: &[Series<'_>], advice: &Advice) -> Element {

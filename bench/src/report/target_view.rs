@@ -1,6 +1,7 @@
 //! A target with the name and colour that identify it throughout a report.
 
 use crate::{
+    conclusion::invalid_reason,
     product::{IO_BACKEND, JAVA, JVM_OPTIONS},
     result::{PRODUCT, RunResult, TargetResult},
 };
@@ -41,17 +42,8 @@ impl<'r> TargetView<'r> {
     }
 
     /// Why its figures do not count, or `None` when they do.
-    ///
-    /// A run is invalid as soon as one of its targets is; the others' figures stand.
-    pub(crate) fn invalid(&self) -> Option<&'r str> {
-        let reason = |reason: &'r Option<String>| reason.as_deref().unwrap_or("no reason given");
-        if !self.target.valid {
-            return Some(reason(&self.target.invalid_reason));
-        }
-        let is_all = !self.run.valid
-            && self.run.cut_short.is_none()
-            && self.run.targets.iter().all(|it| it.valid);
-        is_all.then(|| reason(&self.run.invalid_reason))
+    pub(crate) fn invalid(&self) -> Option<String> {
+        invalid_reason(self.run, self.target)
     }
 
     /// Its name, with a warning where its figures do not count: a drawing may be copied alone.

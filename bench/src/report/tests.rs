@@ -4,8 +4,8 @@ use super::*;
 use crate::{
     advice::tests::{explored, plausible},
     result::{
-        Bottleneck, Capacity, FaultResult, Gap, HostFigures, Latency, Preference, RunResult,
-        Second, TargetResult,
+        Bottleneck, Capacity, FaultResult, Gap, HostFigures, Latency, Preference, Repetition,
+        RunResult, Second, TargetResult,
     },
 };
 
@@ -49,7 +49,7 @@ fn the_large_figures_of_an_exploration_are_the_reason_for_its_advice() {
 #[test]
 fn the_host_is_blamed_only_for_a_tail_that_its_stalls_reach() {
     let blame = |stall_p99_us| {
-        host::blame(&TargetResult {
+        crate::conclusion::host_blame(&TargetResult {
             ack_latency_us: Latency { p50: Some(1e3), p99: Some(9e3), ..Latency::default() },
             host: Some(HostFigures { stall_p99_us, ..HostFigures::default() }),
             ..TargetResult::default()
@@ -99,9 +99,24 @@ fn the_disk_is_reported_only_if_it_was_seen() {
         disk_is_bottleneck: Some(true),
         ..unseen
     });
-    assert!(summary.contains("2.13 disk bytes per byte (limited by the disk)"), "{summary}");
+    assert!(summary.contains("2.13 disk bytes per byte"), "{summary}");
+    assert!(summary.contains("(limited by the disk)"), "{summary}");
     assert!(markdown.contains("| 2.13 | disk |"), "{markdown}");
     for part in ["Disk bytes per byte", ">2.13<", ">disk<", "disk 97\u{a0}% busy", "page cache"] {
         assert!(page.contains(part), "{part}");
+    }
+}
+
+#[test]
+fn every_report_for_people_flags_a_trend() {
+    let repetition =
+        |throughput_records_per_s| Repetition { throughput_records_per_s, ..Default::default() };
+    let target = TargetResult {
+        repetitions: [100.0, 120.0, 150.0].map(repetition).into(),
+        ..Default::default()
+    };
+    let runs = [RunResult { targets: vec![target], ..Default::default() }];
+    for text in [render_html(&runs), render_markdown(&runs), render_summary(&runs[0])] {
+        assert!(text.contains("records/s rose from 100 to 150 over 3 repetitions"), "{text}");
     }
 }

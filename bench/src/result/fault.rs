@@ -2,6 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::TargetResult;
+
 /// What was done to a node.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
@@ -59,6 +61,19 @@ pub struct FaultResult {
     /// The longest time without acknowledgements, in microseconds, while leadership was handed
     /// back to the node; `None` if there was no hand-back or no record waited.
     pub hand_back_gap_us: Option<f64>,
+}
+
+impl TargetResult {
+    /// The longest gap in microseconds in its faults of one `kind`.
+    pub(crate) fn longest_gap_us(&self, kind: FaultKind) -> Option<f64> {
+        let faults = self.faults.iter().filter(|it| it.kind == kind);
+        faults.filter_map(|it| Some(it.longest_gap?.length_us)).reduce(f64::max)
+    }
+
+    /// The same at any hand-back of leadership.
+    pub(crate) fn longest_hand_back_us(&self) -> Option<f64> {
+        self.faults.iter().filter_map(|it| it.hand_back_gap_us).reduce(f64::max)
+    }
 }
 
 /// The name of the hand-back gap of the fault at index `at`, in the CSV and in old results.

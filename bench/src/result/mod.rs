@@ -83,32 +83,8 @@ pub struct RunResult {
 }
 
 impl RunResult {
-    /// One line for each limit that a target missed, including that of a search or an exploration.
-    #[must_use]
-    pub fn missed_limits(&self) -> Vec<String> {
-        let mut lines = Vec::new();
-        for target in &self.targets {
-            let missed = target.limits.iter().filter(|it| !it.holds);
-            lines.extend(
-                missed.map(|it| format!("{} missed {}: {}", target.name, it.limit, it.outcome)),
-            );
-        }
-        let knees = self.knees.iter().filter(|it| it.records_per_s.is_none());
-        lines.extend(knees.map(|it| format!("{} kept the latency limit at no rate", it.name)));
-        let safest = self.advice.iter().flat_map(Advice::safest).filter(|it| it.fit == Fit::Misses);
-        lines.extend(safest.map(|it| {
-            let reason = it.miss_reason.as_ref().map(|it| format!(": {it}")).unwrap_or_default();
-            format!(
-                "no settings with acks={} kept the latency limit in every run on {}{reason}",
-                it.acks, it.target
-            )
-        }));
-        lines
-    }
-
     /// How many measured loads started although this host's disks were not idle.
-    #[must_use]
-    pub fn loads_on_a_busy_disk(&self) -> usize {
+    pub(crate) fn loads_on_a_busy_disk(&self) -> usize {
         let floor = self.fsync_floor.iter().flat_map(|floor| &floor.repetitions);
         let loads = self.targets.iter().flat_map(|target| &target.repetitions).chain(floor);
         loads.filter(|load| load.disk_was_idle == Some(false)).count()
@@ -275,6 +251,12 @@ pub struct TargetResult {
 }
 
 impl TargetResult {
+    /// Whether brokers acknowledged its records. With `acks=0`, the figures of acknowledgements are
+    /// those of the producers' own sockets.
+    pub(crate) fn has_acks(&self) -> bool {
+        self.client.get("acks").is_none_or(|it| it != "0") && !self.durability.starts_with("acks=0")
+    }
+
     /// A `count` of lost, duplicated or reordered records. Zero is known only if all were read.
     pub(crate) fn checked(&self, count: u64) -> Option<f64> {
         (count > 0 || self.unread_records == 0).then_some(count as f64)

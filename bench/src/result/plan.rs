@@ -63,7 +63,8 @@ impl Lineup {
 /// What a rate must achieve to be below the knee.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize, Args)]
 pub struct Goal {
-    /// Limit on acknowledgement latency, in ms; with --reply-topic, on reply latency
+    /// Limit on acknowledgement latency, in ms; with --reply-topic, on reply latency; with acks=0,
+    /// on end-to-end latency
     #[arg(long, value_name = "MS")]
     pub(crate) max_latency_ms: f64,
     /// Percentile that must stay under the limit

@@ -85,7 +85,7 @@ impl Recorded {
                     .to_owned(),
             );
         }
-        notices.extend(loads.first().into_iter().flat_map(|it| it.notices.clone()));
+        notices.extend(loads.iter().flat_map(|it| it.notices.clone()));
         if loads.iter().any(|load| load.is_end_to_end_withheld) {
             notices.push(clock_error::WITHHELD.to_owned());
         }

@@ -24,7 +24,7 @@ use super::{
 };
 use crate::{
     accounting::{
-        DiskSample, Sample, Spent,
+        BrokerProcesses, DiskSample, Sample, Spent,
         process::{Usage, allowed_cpus},
     },
     broker,
@@ -96,7 +96,8 @@ impl HostWatch {
             watch.broker_cpus = pids.iter().copied().flat_map(allowed_cpus).collect();
         }
         let faulted = target.local_nodes().filter(|_| !job.scenario.faults.is_empty());
-        watch.here = Observer::new(pids, faulted);
+        let addresses = if chosen.is_some() { &[] } else { &found.addresses[..] };
+        watch.here = Observer::new(BrokerProcesses::new(pids, addresses), faulted);
         if job.scenario.is_shaped() && target.local_nodes().is_some() {
             let security = job.scenario.producer_security().build()?;
             watch.here.watch_disks(&target.log_directories(&security).unwrap_or_default());
@@ -179,8 +180,8 @@ impl HostWatch {
         std::mem::take(&mut self.disk_samples)
     }
 
-    pub(crate) fn backlog_counters(&self, clients: Usage) -> Counters {
-        let unknown = Counters::take(&[], clients);
+    pub(crate) fn backlog_counters(&mut self, clients: Usage) -> Counters {
+        let unknown = Counters::take(None, clients);
         let mut each = Request::BacklogCounters(clients).send_to_all(&self.others);
         each.push(Some(self.here.backlog_counters(clients)));
         let sum = self.of_brokers(each).map(|it| it.unwrap_or(unknown)).reduce(Counters::with_host);

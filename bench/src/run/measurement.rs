@@ -60,6 +60,9 @@ pub(crate) struct Measurement {
     pub(crate) topic: Topic,
     /// What the broker says of itself.
     pub(crate) broker: BTreeMap<String, String>,
+    /// How many brokers the cluster listed after a load without faults.
+    #[serde(skip)]
+    pub(crate) brokers_left: Option<usize>,
     /// The CPUs that the brokers may use, if they run on this host.
     pub(crate) broker_cpus: BTreeSet<usize>,
     /// Whether the end-to-end latencies were dropped, because the clocks' error swamps them.
@@ -102,6 +105,15 @@ impl Measurement {
     pub(crate) fn end(&self, scenario: &Scenario) -> Duration {
         let limited_at = self.handed.limited_at.map(|at| at.max(scenario.warmup()));
         self.cut_at.into_iter().chain(limited_at).fold(scenario.end(), Duration::min)
+    }
+
+    /// When the last record had arrived, and how long records took. With `acks=0` only consumers
+    /// can tell.
+    pub(crate) fn arrival(&self, scenario: &Scenario) -> (Duration, &Distribution) {
+        let timed = self.read.iter().filter(|it| scenario.acks == "0" && it.latency.count() > 0);
+        let slowest = timed.max_by_key(|it| it.last_delivered);
+        slowest
+            .map_or((self.acks.last, &self.acks.times.ack), |it| (it.last_delivered, &it.latency))
     }
 
     /// The load in `spent` of each core that the brokers may use.

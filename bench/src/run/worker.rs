@@ -29,6 +29,7 @@ use super::{
     remote::request::{Request, with_credentials},
 };
 use crate::{
+    accounting::BrokerProcesses,
     broker,
     hosts::{
         Message, VERSION, greeting, link,
@@ -173,7 +174,8 @@ impl Session {
                 let found = Found::among(&mut brokers);
                 let nodes = self.nodes.among(&found.pids);
                 let directories = nodes.as_ref().map(|it| vec![it.log_directory()]);
-                self.observer = Observer::new(&found.pids, nodes);
+                let processes = BrokerProcesses::new(&found.pids, &found.addresses);
+                self.observer = Observer::new(processes, nodes);
                 self.observer.watch_disks(&directories.unwrap_or_default());
                 response(Ok((found.facts(), brokers)))
             }

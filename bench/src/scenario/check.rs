@@ -49,6 +49,10 @@ impl Scenario {
                 i32::try_from(self.transaction_records | self.transaction_duration_ms).is_ok(),
                 "--transaction-records and --transaction-duration-ms must be below 2^31",
             ),
+            (
+                self.mode != Mode::Sustainable || !self.is_untimed() || self.has_application(),
+                "with acks=0, only a consumer can show a backlog; add --consumers 1",
+            ),
             (self.partitions > 0, "--partitions must be at least 1"),
             (
                 self.consumer_delay_s < self.end().as_secs() || self.has_backlog(),

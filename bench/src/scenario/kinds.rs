@@ -87,6 +87,11 @@ impl Scenario {
                 .any(|it| !it.is_empty())
     }
 
+    /// Whether nothing shows when records arrive: `acks=0`, and no consumer reads along.
+    pub(crate) fn is_untimed(&self) -> bool {
+        self.acks == "0" && (self.consumers == 0 || self.has_backlog() || self.has_own_records())
+    }
+
     /// Whether the values come from a template or a schema.
     pub(crate) fn has_own_values(&self) -> bool {
         !self.value_template.is_empty() || !self.schema.is_empty()

@@ -77,12 +77,14 @@ fn no_place_in_a_drawing_is_lost_to_arithmetic() {
 fn an_invalid_target_is_named_and_makes_no_claim() {
     let run = sample::invalid(sample::run(4, &[sample::STEADY, sample::SPIKY]));
     let page = keep("invalid", std::slice::from_ref(&run));
-    let claim = between(&page, "class=\"claim\"", "</p>");
-    assert!(claim.contains("by steady") && !claim.contains("spiky"), "{claim}");
+    let mut claims = page.split("class=\"claim\">").skip(1).map(|it| between(it, "", "</p>"));
+    let objection = "This run is invalid: the requested rate was not sustained";
+    assert!(claims.next().is_some_and(|it| it.starts_with(objection)));
+    let claim = claims.next().expect("the other target counts");
+    assert!(claim.contains("on steady") && !claim.contains("spiky"), "{claim}");
     assert!(page.contains("Invalid result:"));
-    assert!(
-        report::render_summary(&run).contains("(INVALID: the requested rate was not sustained")
-    );
+    let summary = report::render_summary(&run);
+    assert!(summary.contains(objection) && summary.contains("\nspiky (invalid): "), "{summary}");
 }
 
 #[test]
@@ -113,10 +115,14 @@ fn what_was_not_measured_is_empty_in_the_table() {
 }
 
 #[test]
-fn the_summary_is_one_line_of_plain_spaces() {
+fn the_summary_has_the_answer_and_a_line_for_each_target_with_plain_spaces() {
     let line = report::render_summary(&sample::run(9, &[sample::STEADY, sample::SPIKY]));
-    assert!(line.starts_with("sample-data: steady 2,000 records/s, ack p50 3"), "{line}");
-    assert!(!line.contains(['\n', '\u{a0}']), "{line}");
+    assert!(
+        line.starts_with("sample-data: At 2,000 records/s, 99 % of records were ack"),
+        "{line}"
+    );
+    assert!(line.contains("\nsteady: 2,000 records/s, ack p50 3"), "{line}");
+    assert!(line.contains("\nspiky: 2,000 records/s") && !line.contains('\u{a0}'), "{line}");
 }
 
 #[test]
@@ -154,8 +160,8 @@ fn the_fsync_floor_is_drawn_and_compared_with_the_targets_that_fsync() {
     assert_eq!(page.matches("p99 to fsync floor").count(), 1);
     assert!(between(&page, "p99 to fsync floor", "</dd>").ends_with("\u{d7} 1.5"));
     let line = report::render_summary(&run);
-    assert!(line.contains(", p99 at 1.5 times the fsync floor; spiky"), "{line}");
-    assert!(between(&line, "; fsync floor p50", "p99.9").contains("p99 2 ms"), "{line}");
+    assert!(line.contains(", p99 at 1.5 times the fsync floor, lost 0"), "{line}");
+    assert!(between(&line, "\nfsync floor: p50", "p99.9").contains("p99 2 ms"), "{line}");
 }
 
 #[test]

@@ -44,8 +44,9 @@ fn every_subscription_reads_the_whole_backlog_and_each_output_has_the_figures() 
         assert!(values(&result, cpu).iter().all(|us| *us > 0.0), "{cpu:?}");
     }
 
-    let lines: Vec<&str> = printed.lines().collect();
-    assert!(lines[0].contains(" read rate ") && !lines[0].contains("p99"), "{printed}");
+    assert!(printed.starts_with("backlog: Consumers read the backlog at "), "{printed}");
+    let lines: Vec<&str> = printed.lines().filter(|it| it.contains(" read rate ")).collect();
+    assert!(!lines[0].contains("p99"), "{printed}");
     assert!(lines[2].contains(", repetition 2: read rate "), "{printed}");
     let file = |name| fs::read_to_string(out.path().join(name)).expect(name);
     let page = file("report.html");

@@ -33,7 +33,7 @@ fn measure(out: &Path, arguments: &[&str]) -> (RunResult, Output) {
 }
 
 /// The same of any command that leaves a result.
-fn bench(out: &Path, arguments: &[&str]) -> (RunResult, Output) {
+pub(super) fn bench(out: &Path, arguments: &[&str]) -> (RunResult, Output) {
     let out_dir = out.to_str().expect("our own name");
     let output = run(&[&["bench"], arguments, &["--out", out_dir]].concat(), "");
     let complaint = String::from_utf8_lossy(&output.stderr);
@@ -73,7 +73,7 @@ fn assert_all_delivered(target: &TargetResult, subscriptions: u64) {
 }
 
 /// Sends 2,000 records in 2 s through a proxy that stalls for 600 ms after the first request.
-fn measure_with_stall(arguments: &[&str]) -> (RunResult, Output) {
+pub(super) fn measure_with_stall(arguments: &[&str]) -> (RunResult, Output) {
     let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
     let address = listener.local_addr().expect("bound above");
     let options = Options { advertised_port: Some(address.port()), ..Options::default() };
@@ -175,7 +175,7 @@ fn deleted_files_of_a_broker_given_by_address_are_waited_for_and_reported() {
     let (result, output) = bench(out.path(), &[&load[..], &[&server]].concat());
     assert!(began.elapsed() > Duration::from_secs(6), "5 s for the files and 1 s of load");
     assert_eq!(only(&result).repetitions[0].disk_was_idle, Some(false));
-    let said = String::from_utf8_lossy(&output.stderr);
+    let said = String::from_utf8_lossy(&output.stdout);
     assert!(said.contains("the disk was not idle before 1 of the loads"), "{said}");
 }
 

@@ -65,7 +65,7 @@ fn the_benchmark_measures_a_sink_that_leaves_its_directory_alone() {
     assert_eq!((target.delivery.acknowledged, target.delivery.lost), (200, 0));
     assert!(text.contains("not checked for loss") && text.contains("3 partitions"), "{text}");
     let summary = fs::read_to_string(out.path().join("summary.md")).expect("a summary");
-    assert!(summary.contains("| unknown / unknown |"), "{summary}");
+    assert!(summary.contains("| unknown | unknown |"), "{summary}");
     drop(sink);
     assert_eq!(fs::read_dir(folder.path()).expect("it stays").count(), 1);
     assert_eq!(fs::read_to_string(folder.path().join("0")).expect("it stays"), "mine");

@@ -5,6 +5,7 @@ mod bench_application;
 mod bench_backlog;
 mod bench_capacity;
 mod bench_clients;
+mod bench_conclusions;
 mod bench_events;
 mod bench_faults;
 mod bench_files;

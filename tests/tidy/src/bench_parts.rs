@@ -4,7 +4,7 @@
 use super::{Finding, Source, log_parts::check_order};
 
 /// Values and results, then the scenario, then what it is put on, the reports and the commands.
-const MODULES: [&str; 44] = [
+const MODULES: [&str; 46] = [
     "allocator",
     "cache",
     "compression",
@@ -23,6 +23,7 @@ const MODULES: [&str; 44] = [
     "payload_file",
     "result",
     "units",
+    "figure",
     "bootstrap",
     "latency",
     "delivery",
@@ -44,6 +45,7 @@ const MODULES: [&str; 44] = [
     "target",
     "cleanup",
     "advice",
+    "conclusion",
     "report",
     "compare",
     "load",

@@ -33,7 +33,7 @@ enum Format {
     Html,
     /// One row per target, for spreadsheets
     Csv,
-    /// One line per run
+    /// What the run printed: its answer and a line of figures for each target
     Summary,
     /// The answer and the main figures, for a pull request or a CI job
     Markdown,
@@ -54,7 +54,10 @@ impl Report {
             Format::Markdown => report::render_markdown(&runs),
             Format::Junit => report::render_junit(&runs),
             Format::Svg => return self.write_charts(&runs),
-            Format::Summary => runs.iter().map(|run| report::render_summary(run) + "\n").collect(),
+            Format::Summary => {
+                runs.iter().for_each(|run| super::run::tell(&run.notices));
+                runs.iter().map(|run| report::render_summary(run) + "\n").collect()
+            }
         };
         if let Some(path) = &self.out {
             let failed = |error| Failure::line(format!("--out {}: {error}", path.display()));

@@ -20,9 +20,10 @@ use clap::{Args, ValueEnum};
 use interruption::Interruption;
 use millrace_bench::{
     cleanup::Cleaner,
+    conclusion::{Conclusion, Status},
     hosts::{HostOptions, Hosts},
     report,
-    result::{Goal, Lineup, PRODUCT, Question, RunResult},
+    result::{Goal, Lineup, Question},
     run::{
         Campaign, FloorWriter, PlannedLoads, Progress, Recorded, Runner, Samples, build_drivers,
         check_search, plan_tuning,
@@ -48,10 +49,6 @@ const LOG_INTERVAL: Duration = Duration::from_secs(5);
 /// The name of `tune`'s default target, whatever its number of nodes. Scripts depend on it, because
 /// it is part of the names of the saved files.
 const DEFAULT_NAME: &str = "millrace";
-
-/// Kafka keeps its disk busy with deleted topics unless it has these settings.
-const KAFKA_ADVICE: &str = "; if the broker is Kafka, start it with \
-    log.segment.delete.delay.ms=500 and log.initial.task.delay.ms=500";
 
 /// A scenario and what it is put on.
 #[derive(Debug, Args)]
@@ -419,21 +416,17 @@ impl Setup {
     }
 
     fn print(&self, found: &Recorded) -> Outcome {
-        let busy = found.result.loads_on_a_busy_disk();
-        let mut products = found.result.targets.iter().map(|it| it.broker.get(PRODUCT));
-        let is_millrace = products.all(|it| it.is_some_and(|it| it.starts_with("Millrace")));
-        if busy > 0 {
-            notice!(
-                "millrace: the disk was not idle before {busy} of the loads, which may have raised \
-                 their latency; stop other programs that use it{}",
-                if is_millrace { "" } else { KAFKA_ADVICE }
-            );
-        }
         let mut output = Output::new();
         output.line(&report::render_summary(&found.result))?;
         output.line(&self.out.join("report.html").display().to_string())?;
         output.flush()?;
-        verdict(&found.result)
+        let Some((status, line)) = Conclusion::of(&found.result).failure() else { return Ok(()) };
+        let line = escape_controls(&line).into_owned();
+        Err(match status {
+            Status::CutShort => Failure::Line(line),
+            Status::Invalid => Failure::Coded(line, INVALID_RUN),
+            Status::LimitMissed => Failure::Coded(line, LIMIT_MISSED),
+        })
     }
 
     /// Returns the result, and whether it has all loads.
@@ -518,24 +511,9 @@ fn announce((loads, length): (u32, Duration), finished: &[Scenario]) {
     );
 }
 
-fn tell(notices: &[String]) {
+pub(super) fn tell(notices: &[String]) {
     for line in notices {
         notice!("millrace: {}", escape_controls(line));
-    }
-}
-
-/// The exit code of a result. A sweep that a signal stopped is invalid, because it lacks points.
-fn verdict(result: &RunResult) -> Outcome {
-    let is_sweep = result.targets.iter().any(|it| it.point.is_some());
-    if let Some(cut) = result.cut_short.as_ref().filter(|_| result.valid || !is_sweep) {
-        return Err(Failure::line(format!("interrupted: {cut}; the result has the measured part")));
-    }
-    if let Some(reason) = &result.invalid_reason {
-        return Err(Failure::Coded(format!("the run is invalid: {reason}"), INVALID_RUN));
-    }
-    match result.missed_limits().join("; ") {
-        missed if missed.is_empty() => Ok(()),
-        missed => Err(Failure::Coded(escape_controls(&missed).into_owned(), LIMIT_MISSED)),
     }
 }
 

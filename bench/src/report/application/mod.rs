@@ -1,4 +1,4 @@
-//! The user's application in a report: what it sustains, and its latency and lag at each rate.
+//! The user's application in a report: its latency and lag at each rate.
 
 mod plot;
 
@@ -10,9 +10,10 @@ use super::{
     timeline::{self, Panel},
 };
 use crate::{
+    figure::{Figure, LAG, LAG_TIME, RATE, REPEATED, Span, UNANSWERED},
     result::{RateFigures, RunResult, TargetResult},
     scenario::Scenario,
-    units::{self, count},
+    units::{self, count, rate},
 };
 
 /// The rates of one target. The points of a sweep that differ only in their rate are one series.
@@ -59,21 +60,6 @@ impl Series {
         }
         all
     }
-
-    /// What the application sustains, after its name.
-    fn verdict(&self) -> Option<String> {
-        Some(match RateFigures::bounds(&self.rates) {
-            (Some(good), Some(bad)) => {
-                format!("keeps up with {} records/s and falls behind at {}", rate(good), rate(bad))
-            }
-            (Some(good), None) => format!("keeps up with {} records/s", rate(good)),
-            (None, bad) => format!("falls behind at {} records/s", rate(bad?)),
-        })
-    }
-}
-
-fn rate(records_per_s: f64) -> String {
-    if records_per_s < 100.0 { units::number(records_per_s) } else { units::whole(records_per_s) }
 }
 
 fn duration(us: Option<f64>) -> String {
@@ -84,16 +70,6 @@ fn seconds(seconds: Option<f64>) -> String {
     duration(seconds.map(|it| it * 1e6))
 }
 
-/// A sentence for each series that has a verdict.
-pub(crate) fn sentences(views: &[TargetView<'_>]) -> Vec<String> {
-    let all = Series::all(views);
-    let sentence = |it: &Series| {
-        let place = if all.len() > 1 { format!(" on {}", it.name) } else { String::new() };
-        Some(format!("The application{place} {}.", it.verdict()?))
-    };
-    all.iter().filter(|it| it.is_valid).filter_map(sentence).collect()
-}
-
 /// The topics or the group that `run` measured, if it had an application.
 pub(crate) fn title(run: &RunResult) -> Option<String> {
     let load = Scenario::parse("", &run.manifest.scenario_toml).ok();
@@ -102,11 +78,6 @@ pub(crate) fn title(run: &RunResult) -> Option<String> {
         "" => format!("The lag of {} under a load on {}", load.watch_group, load.topic),
         replies => format!("From {} to {}", load.topic, replies.replace(',', " and ")),
     })
-}
-
-pub(crate) fn claim(views: &[TargetView<'_>]) -> Option<Element> {
-    let sentences = sentences(views);
-    (!sentences.is_empty()).then(|| element("p").with("class", "claim").text(sentences.join(" ")))
 }
 
 /// The application's figures for a terminal, each after a comma.
@@ -127,28 +98,14 @@ pub(crate) fn phrase(target: &TargetResult) -> String {
     text
 }
 
-/// The large figure of a target's card, what it means, and the other figures.
-pub(crate) fn card(target: &TargetResult) -> (String, String, Vec<(&'static str, String)>) {
-    let mut facts = vec![("records/s", rate(target.throughput_records_per_s))];
-    let lag = ("greatest lag in records", count(target.lag_max_records));
-    let ack = ("p99 ack", duration(target.ack_latency_us.p99));
-    let Some(latency) = &target.reply_latency_us else {
-        facts.extend([lag, ack]);
-        return (seconds(target.lag_max_s), "greatest lag".to_owned(), facts);
-    };
+/// The figures of a target's card, the large one first.
+pub(crate) fn card(target: &TargetResult) -> Vec<Figure> {
+    let (reply, ack) = (Span::Reply, Span::Ack.p(99.0));
+    let Some(latency) = &target.reply_latency_us else { return vec![LAG_TIME, RATE, LAG, ack] };
     // Few records have no p99.
-    let (large, meaning, other) = match latency.p99 {
-        Some(_) => (latency.p99, "p99 reply latency", ("p50", duration(latency.p50))),
-        None => (latency.p50, "median reply latency", ("p90", duration(latency.p90))),
-    };
-    facts.extend([
-        other,
-        ("max", duration(latency.max)),
-        ("unanswered", count(target.unanswered_records)),
-        ("repeated", count(target.repeated_replies)),
-        if target.lag_max_records.is_some() { lag } else { ack },
-    ]);
-    (duration(large), meaning.to_owned(), facts)
+    let [large, other] = if latency.p99.is_some() { [99.0, 50.0] } else { [50.0, 90.0] };
+    let last = if target.lag_max_records.is_some() { LAG } else { ack };
+    vec![reply.p(large), RATE, reply.p(other), reply.max(), UNANSWERED, REPEATED, last]
 }
 
 /// A column of the table of rates: its title, and its cell.

@@ -49,7 +49,7 @@ pub(crate) fn draw(views: &[TargetView<'_>], size: Size) -> Element {
             panel(view, views, &frame, &across).child(title).children(leaders).children(labels),
         );
     }
-    let title = "Acknowledgement latency through the events";
+    let title = "Latency through the events";
     frame
         .drawing(title)
         .child(

@@ -2,6 +2,7 @@
 
 use super::{length_s, placed};
 use crate::{
+    figure::Span,
     report::{axis::Axis, target_view::TargetView},
     result::Second,
     units,
@@ -10,22 +11,20 @@ use crate::{
 const COLUMNS: usize = 96;
 const BARS: &str = "\u{2581}\u{2582}\u{2583}\u{2584}\u{2585}\u{2586}\u{2587}\u{2588}";
 
+type Pick = fn(&Second) -> Option<f64>;
+
 /// The sketch of the acknowledgements, and that of the deliveries if the results have them.
 pub(crate) fn sketch(views: &[TargetView<'_>]) -> Vec<String> {
-    let mut lines = sketch_of(views, "ack", |it| it.ack_max_us);
-    if views.iter().flat_map(|it| &it.target.seconds).any(|it| it.end_to_end_max_us.is_some()) {
-        lines.push(String::new());
-        lines.extend(sketch_of(views, "end-to-end", |it| it.end_to_end_max_us));
-    }
-    lines
+    let kinds: [(Span, Pick); 2] =
+        [(Span::Ack, |it| it.ack_max_us), (Span::EndToEnd, |it| it.end_to_end_max_us)];
+    let seconds = || views.iter().flat_map(|it| &it.target.seconds);
+    let measured = kinds.into_iter().filter(|(_, pick)| seconds().any(|it| pick(it).is_some()));
+    let sketches = measured.map(|(span, pick)| sketch_of(views, span.name(), pick));
+    Vec::from_iter(sketches).join(&String::new())
 }
 
 /// A title, and for each target a line of bars above the numbers of its events.
-fn sketch_of(
-    views: &[TargetView<'_>],
-    kind: &str,
-    latency_us: fn(&Second) -> Option<f64>,
-) -> Vec<String> {
+fn sketch_of(views: &[TargetView<'_>], kind: &str, latency_us: Pick) -> Vec<String> {
     let highest_us = |seconds: &[Second]| {
         seconds.iter().filter(|it| !it.warm_up).filter_map(latency_us).reduce(f64::max)
     };

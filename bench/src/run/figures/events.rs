@@ -39,6 +39,10 @@ fn acks(load: &Measurement, second: u64) -> Option<&Sketch> {
     Some(&load.acks.seconds.get(usize::try_from(second).ok()?)?.latencies)
 }
 
+fn deliveries(load: &Measurement, second: u64) -> impl Iterator<Item = &Sketch> {
+    load.read.iter().filter_map(move |it| it.latency_by_second.get(&second))
+}
+
 /// The measured seconds outside `busy`. An event also delays the records in flight at its start, so
 /// the second before it is left out too.
 fn outside(load: &Measurement, scenario: &Scenario, busy: &[Range<u64>]) -> Vec<u64> {
@@ -50,7 +54,10 @@ fn outside(load: &Measurement, scenario: &Scenario, busy: &[Range<u64>]) -> Vec<
 fn windows(load: &Measurement, scenario: &Scenario) -> Vec<Window> {
     let spans = || load.events.iter().filter_map(|it| it.span.as_ref());
     let busy = Vec::from_iter(spans().map(|it| it.start.as_secs()..rounded_up(it.end)));
-    let p99_us = |second| acks(load, second)?.estimate_us(100);
+    let p99_us = |second| match scenario.acks.as_str() {
+        "0" => deliveries(load, second).filter_map(|it| it.estimate_us(100)).reduce(f64::max),
+        _ => acks(load, second)?.estimate_us(100),
+    };
     let between = Vec::from_iter(outside(load, scenario, &busy).into_iter().filter_map(p99_us));
     let bound_us = (!between.is_empty()).then(|| Spread::of(between).median * NORMAL_FACTOR);
     let is_normal = |at| bound_us.is_some_and(|bound| p99_us(at).is_none_or(|us| us <= bound));
@@ -75,8 +82,7 @@ fn latencies(load: &Measurement, seconds: impl IntoIterator<Item = u64>) -> Even
     let (mut ack, mut end_to_end) = (Sketch::default(), Sketch::default());
     for second in seconds {
         acks(load, second).into_iter().for_each(|it| ack.add(it));
-        let read = load.read.iter().filter_map(|it| it.latency_by_second.get(&second));
-        read.for_each(|it| end_to_end.add(it));
+        deliveries(load, second).for_each(|it| end_to_end.add(it));
     }
     EventFigures {
         ack_p50_us: ack.beyond_us(2),

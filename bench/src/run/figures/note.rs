@@ -4,7 +4,10 @@
 //! a broker cannot be seen from outside: that is inferred from the host's load, the round trip and
 //! the topic's durability, in this order.
 
+use std::time::Duration;
+
 use crate::{
+    figure::Span,
     latency::microseconds,
     result::{DRIVER_BOUND, Latency, TargetResult},
     run::measurement::Measurement,
@@ -17,6 +20,9 @@ const BLOCKED_SHARE_MIN: f64 = 0.05;
 
 /// Share from which a batch counts as full, and a host as busy.
 const NEARLY_ALL: f64 = 0.8;
+
+/// How long a record may take beyond `linger.ms` and two round trips without being in a backlog.
+pub(super) const JITTER: Duration = Duration::from_millis(250);
 
 /// Whether producers waited for room in their buffers to speak of.
 pub(crate) fn was_blocked(load: &Measurement, scenario: &Scenario) -> bool {
@@ -34,21 +40,24 @@ pub(crate) fn note(result: &TargetResult, load: &Measurement, scenario: &Scenari
     if let Some(capacity) = &result.capacity {
         return format!("the bottleneck was {}", capacity.bottleneck_phrase());
     }
-    let broker = match scenario.acks.as_str() {
-        "0" => "the socket (acks=0 gets no response)".to_owned(),
-        _ => broker(result, load),
+    let Some(latency) = Span::judged(result).of(result) else { return String::new() };
+    let (span, broker, is_held_up) = if result.has_acks() {
+        ("", broker(result, load), was_blocked(load, scenario))
+    } else {
+        // The buffers on the way can hide a backlog from the producers.
+        let is_behind = load.arrival(scenario).0 > load.acks.last + JITTER;
+        let broker = "the broker and the consumers".to_owned();
+        ("end-to-end ", broker, is_behind || was_blocked(load, scenario))
     };
     match scenario.mode {
-        Mode::Saturate if was_blocked(load, scenario) => {
-            return format!("the bottleneck was {broker}");
-        }
+        Mode::Saturate if is_held_up => return format!("the {span}bottleneck was {broker}"),
         Mode::Saturate => {
-            return format!("the bottleneck was {DRIVER_BOUND}; add producers or workers");
+            return format!("the {span}bottleneck was {DRIVER_BOUND}; add producers or workers");
         }
         Mode::Paced | Mode::Sustainable => {}
     }
     let stages = &result.stages;
-    let Some(all_us) = result.ack_latency_us.mean.filter(|us| *us > 0.0) else {
+    let Some(all_us) = latency.mean.filter(|us| *us > 0.0) else {
         return String::new();
     };
     let late_us = if was_blocked(load, scenario) { 0.0 } else { mean_us(&stages.accepted_us) };
@@ -68,7 +77,7 @@ pub(crate) fn note(result: &TargetResult, load: &Measurement, scenario: &Scenari
     ];
     let most = parts.into_iter().max_by(|left, right| left.0.total_cmp(&right.0));
     let (us, what) = most.expect("there are parts");
-    format!("{:.0} % of the mean latency came from {what}", us / all_us * 100.0)
+    format!("{:.0} % of the mean {span}latency came from {what}", us / all_us * 100.0)
 }
 
 fn mean_us(stage: &Option<Latency>) -> f64 {

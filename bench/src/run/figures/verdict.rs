@@ -70,8 +70,9 @@ pub(crate) fn invalid(
         && !findings::is_on_time_enough(load, scenario);
     let late = || has_schedule.then(|| behind_schedule(load, scenario)).flatten();
     let failure = load.application.as_ref().and_then(|it| it.failure.clone());
+    let done = if scenario.acks == "0" { " sent " } else { " acknowledged " };
     failure
-        .or_else(|| broken(load, fate))
+        .or_else(|| broken(load, fate).map(|it| it.replacen(" acknowledged ", done, 1)))
         .or_else(|| findings::invalid(load, scenario))
         .or_else(|| findings::overloaded(load, scenario))
         .or_else(|| faults::overran(load, scenario))

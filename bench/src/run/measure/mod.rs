@@ -121,6 +121,10 @@ fn measure_on_topics(
     if !is_abandoned && let Ok(job) = &job {
         conclude(&mut admin, job, &security, measured.as_mut().ok());
     }
+    if let Ok(load) = &mut measured {
+        let before = broker.get("brokers").and_then(|it| it.parse().ok());
+        load.notices.extend(gone_brokers(load, &target.name, before));
+    }
     // A topic may exist although preparing it failed.
     let tried = &names[..names.len().min(topics.len() + 1)];
     let deletion = (scenario.topic.is_empty() && !is_abandoned)
@@ -138,6 +142,20 @@ fn measure_on_topics(
     }
     let topic = topics.into_iter().next().unwrap_or_default();
     Ok(Measurement { topic, broker, round_trip, deleted, deletion_error, ..measured? })
+}
+
+/// A notice if a broker's process ended in `load`, or if fewer brokers are left than `before`.
+fn gone_brokers(load: &Measurement, name: &str, before: Option<usize>) -> Option<String> {
+    let finding = match load.samples.iter().find(|it| it.ended_brokers > 0) {
+        Some(sample) => format!("its process ended in the first {} s", sample.at.as_secs()),
+        None => {
+            let (before, left) = before.zip(load.brokers_left).filter(|it| it.1 < it.0)?;
+            format!("{left} of {before} were left at the end")
+        }
+    };
+    Some(format!(
+        "a broker of {name} was gone during the load: {finding}, so the figures include an outage"
+    ))
 }
 
 /// What the broker says of itself, and what its processes `pids` run on.
@@ -176,7 +194,11 @@ fn conclude(
     if security::admin(&job.servers, security).is_err() {
         return;
     }
-    if let Some(load) = load.filter(|it| it.is_whole() && !job.scenario.has_application()) {
+    let Some(load) = load else { return groups::delete(admin, job) };
+    if job.scenario.faults.is_empty() {
+        load.brokers_left = admin.describe_cluster().ok().map(|it| it.brokers.len());
+    }
+    if load.is_whole() && !job.scenario.has_application() {
         load.batches = BatchSample::read(admin, job, security).unwrap_or_default();
         load.committed = groups::committed(admin, job);
     }

@@ -23,11 +23,10 @@ pub(crate) struct Counters {
 }
 
 impl Counters {
-    /// Now, of the processes `brokers` and of clients that have used `client`. The disks count only
-    /// if a broker is on this host.
-    pub(crate) fn take(brokers: &[u32], client: Usage) -> Self {
-        let each = brokers.iter().filter_map(|pid| Some(Usage::of(*pid)?.cpu));
-        let broker_cpu = each.reduce(Duration::saturating_add);
+    /// Now, of brokers and clients that have used this much. The disks count only if a
+    /// broker is on this host.
+    pub(crate) fn take(brokers: Option<Usage>, client: Usage) -> Self {
+        let broker_cpu = brokers.map(|it| it.cpu);
         let disk_read_bytes = broker_cpu.and_then(|_| disk_read_bytes());
         Self { broker_cpu, client_cpu: client.cpu, disk_read_bytes }
     }
@@ -104,7 +103,7 @@ mod tests {
         };
         assert_eq!(backlog.figures(&read, 100.0), expected);
         assert_eq!(backlog.figures(&[Read::default()], 100.0), Repetition::default());
-        backlog.after = Counters::take(&[], Usage { cpu: ms(704), rss_bytes: 0 });
+        backlog.after = Counters::take(None, Usage { cpu: ms(704), rss_bytes: 0 });
         expected.backlog_read_broker_cpu_us_per_record = None;
         expected.backlog_read_disk_bytes = None;
         assert_eq!(backlog.figures(&read, 100.0), expected, "a remote broker");

@@ -10,8 +10,7 @@ use super::{
 };
 use crate::{
     accounting::{
-        DiskSample, LogDisks, Sample, host,
-        process::{self, Usage},
+        BrokerProcesses, DiskSample, LogDisks, Machine, Sample, host, process::Usage,
         process_behind,
     },
     product,
@@ -44,6 +43,8 @@ pub(crate) struct BrokerPlace {
 #[derive(Default)]
 pub(crate) struct Found {
     pub(crate) pids: Vec<u32>,
+    /// One for each of `pids`.
+    pub(crate) addresses: Vec<String>,
     log_directory: Option<String>,
 }
 
@@ -57,6 +58,7 @@ impl Found {
                 found.log_directory.clone_from(&broker.log_directory);
             }
             found.pids.push(pid);
+            found.addresses.push(broker.address.clone());
             false
         });
         found
@@ -82,20 +84,16 @@ impl Found {
 /// Observes the host of this process.
 #[derive(Default)]
 pub(crate) struct Observer {
-    pids: Vec<u32>,
-    /// Nodes that count in place of `pids`, because a fault may replace their processes.
+    brokers: BrokerProcesses,
+    /// Nodes that count in place of `brokers`, because a fault may replace their processes.
     nodes: Option<Arc<LocalNodes>>,
     disks: LogDisks,
     timers: Timers,
 }
 
 impl Observer {
-    /// Counts the processes `brokers` with their children, each once.
-    pub(crate) fn new(brokers: &[u32], nodes: Option<Arc<LocalNodes>>) -> Self {
-        let mut pids: Vec<u32> = brokers.iter().copied().flat_map(process::tree).collect();
-        pids.sort_unstable();
-        pids.dedup();
-        Self { pids, nodes, ..Self::default() }
+    pub(crate) fn new(brokers: BrokerProcesses, nodes: Option<Arc<LocalNodes>>) -> Self {
+        Self { brokers, nodes, ..Self::default() }
     }
 
     /// Also counts the devices that hold these log `directories`.
@@ -116,16 +114,18 @@ impl Observer {
         Usage { cpu: all.cpu.saturating_sub(self.timers.cpu()), ..all }
     }
 
-    pub(crate) fn sample(&self, at: Duration, clients: Option<Usage>) -> Sample {
-        let sample = Sample { client: clients, ..Sample::take(at, &self.pids, Usage::default()) };
-        let Some((usage, switches)) = self.nodes.as_ref().map(|it| it.usage()) else {
-            return sample;
-        };
-        Sample { broker: Some(usage), broker_switches: Some(switches), ..sample }
+    fn usage(&mut self) -> Option<(Usage, u64)> {
+        self.nodes.as_ref().map(|it| it.usage()).or_else(|| self.brokers.read())
     }
 
-    pub(crate) fn backlog_counters(&self, clients: Usage) -> Counters {
-        Counters::take(&self.pids, clients)
+    pub(crate) fn sample(&mut self, at: Duration, client: Option<Usage>) -> Sample {
+        let (broker, broker_switches) = self.usage().unzip();
+        let ended_brokers = self.brokers.ended();
+        Sample { at, broker, broker_switches, ended_brokers, client, machine: Machine::read() }
+    }
+
+    pub(crate) fn backlog_counters(&mut self, clients: Usage) -> Counters {
+        Counters::take(self.usage().map(|it| it.0), clients)
     }
 
     pub(crate) fn stop_timers(&mut self) -> Stalls {

@@ -11,6 +11,7 @@ use crate::{
     run::{
         figures::{application, summary, verdict},
         files::Recorded,
+        measurement::end_to_end,
     },
     scenario::{Mode, Scenario},
     settings::first_broken,
@@ -77,10 +78,13 @@ impl Runner<'_> {
         }
         found.note_differences(scenario, &loads);
         let result = summary::target(&self.targets[at].name, scenario, &loads);
-        let replies = application::reply_latency(&loads);
-        let latency = replies.as_ref().unwrap_or(&loads[0].acks.times.ack);
+        let latency = application::reply_latency(&loads).or_else(|| match result.has_acks() {
+            true => Some(loads[0].acks.times.ack.clone()),
+            false => end_to_end(&loads),
+        });
+        let us = latency.map(|it| microseconds(it.at(goal.percentile / 100.0)));
         let holds = result.valid
-            && microseconds(latency.at(goal.percentile / 100.0)) <= goal.max_latency_ms * 1e3
+            && us.is_some_and(|us| us <= goal.max_latency_ms * 1e3)
             && !application::falls_behind(&loads[0], scenario);
         if verdict::must_not_be_hidden(&loads[0], scenario) {
             found.invalidate(&result);
@@ -122,6 +126,10 @@ pub fn check_search(scenario: &Scenario, goal: Goal) -> Result<()> {
         (
             scenario.limit.is_empty(),
             "a knee search takes its limit from --max-latency-ms, not --limit",
+        ),
+        (
+            !scenario.is_untimed() || !scenario.reply_topic.is_empty(),
+            "with acks=0 the limit applies end to end, which needs a consumer; add --consumers 1",
         ),
         (goal.searches > 0, "--searches must be at least 1"),
         (

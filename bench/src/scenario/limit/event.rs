@@ -65,6 +65,26 @@ impl OfEvent {
         self.figure == EventFigure::EndToEndP99
     }
 
+    /// What stands for it with `acks=0`, if it is a latency of acknowledgements. No median is kept
+    /// end to end, and the p99 is at least as high.
+    pub(crate) fn end_to_end(self) -> Option<Self> {
+        let figure = match self.figure {
+            EventFigure::P50 | EventFigure::P99 => EventFigure::EndToEndP99,
+            EventFigure::Max => EventFigure::EndToEndMax,
+            _ => return None,
+        };
+        Some(Self { figure, ..self })
+    }
+
+    pub(crate) fn is_median(self) -> bool {
+        self.figure == EventFigure::P50
+    }
+
+    /// Whether it is a time of the load's records, and not the event's own work.
+    pub(crate) fn times_records(self) -> bool {
+        !matches!(self.figure, EventFigure::Duration | EventFigure::Rate)
+    }
+
     pub(crate) fn measured(self, target: &TargetResult) -> Option<f64> {
         self.figure.worst(target.events_named(self.event))
     }

@@ -10,6 +10,7 @@ use millrace_client::error::{ClientError, Result};
 use self::event::OfEvent;
 use super::fields::Scenario;
 use crate::{
+    figure::{self, GAP, MISHAPS, Statistic},
     latency::{self, BEYOND_MIN, CAP, Distribution},
     quantity::{self, Parsed, Rate},
     result::{LimitCheck, TargetResult},
@@ -22,12 +23,11 @@ const FIGURES: &str = "expected a percentile such as p95 or p99.9, mean or max, 
 
 const NO_CONSUMER: &str = "no consumer reads during this load; add --consumers 1";
 
-#[derive(Clone, Copy)]
-enum Statistic {
-    Percentile(f64),
-    Mean,
-    Max,
-}
+const UNTIMED: &str = "with acks=0 nothing is acknowledged, and no consumer times this load's \
+    records; add --consumers 1, or use --acks 1";
+
+/// Follows the name of a figure that `acks=0` has replaced.
+const END_TO_END: &str = " end to end";
 
 impl Statistic {
     fn named(name: &str) -> Option<Self> {
@@ -43,7 +43,7 @@ impl Statistic {
     }
 
     /// In microseconds. As in a result, a percentile needs ten records beyond it.
-    fn of(self, latency: Option<&Distribution>) -> Option<f64> {
+    fn exactly(self, latency: Option<&Distribution>) -> Option<f64> {
         let latency = latency?;
         match self {
             Self::Mean => latency.published().mean,
@@ -72,7 +72,7 @@ enum Figure {
     Commit(Statistic),
     Rate,
     ByteRate,
-    Count(fn(&TargetResult) -> Option<f64>),
+    Count(figure::Figure),
     /// The longest time without acknowledgements in any fault.
     Gap,
     Event(OfEvent),
@@ -86,6 +86,18 @@ enum Figure {
     LagTime,
 }
 
+impl Figure {
+    /// What stands for it with `acks=0`, if it is a time of acknowledgements.
+    fn end_to_end(self) -> Option<Self> {
+        match self {
+            Self::Ack(it) => Some(Self::EndToEnd(it)),
+            Self::Gap => Some(Self::EndToEnd(Statistic::Max)),
+            Self::Event(it) => it.end_to_end().map(Self::Event),
+            _ => None,
+        }
+    }
+}
+
 /// A bound on one figure: a lower one for the rate, and an upper one for all others.
 pub(crate) struct Limit<'t> {
     text: &'t str,
@@ -96,6 +108,9 @@ pub(crate) struct Limit<'t> {
 }
 
 fn figure(name: &str) -> Option<Figure> {
+    if let Some(count) = MISHAPS.into_iter().find(|it| it.to_string() == name) {
+        return Some(Figure::Count(count));
+    }
     let statistic = Statistic::named;
     Some(match (name, name.split_once('.')) {
         ("rate", _) => Figure::Rate,
@@ -104,10 +119,6 @@ fn figure(name: &str) -> Option<Figure> {
         ("unanswered", _) => Figure::Replies { of: |it| it.unanswered_records, is_share: false },
         ("repeated", _) => Figure::Replies { of: |it| it.repeated_replies, is_share: false },
         (_, Some(("reply", rest))) => Figure::Reply(statistic(rest)?),
-        ("lost", _) => Figure::Count(|it| it.checked(it.delivery.lost)),
-        ("duplicated", _) => Figure::Count(|it| it.checked(it.delivery.duplicated)),
-        ("reordered", _) => Figure::Count(|it| it.checked(it.delivery.reordered)),
-        ("failed", _) => Figure::Count(|it| Some(it.delivery.failed as f64)),
         (_, Some(("end-to-end" | "e2e", rest))) => Figure::EndToEnd(statistic(rest)?),
         (_, Some(("commit", rest))) => Figure::Commit(statistic(rest)?),
         (_, Some(("ack", rest))) => Figure::Ack(statistic(rest)?),
@@ -206,27 +217,62 @@ impl<'t> Limit<'t> {
             Figure::Event(it) if it.needs_consumers() && scenario.consumers == 0 => NO_CONSUMER,
             Figure::Commit(_) if !scenario.has_transactions() => "this load has no transactions",
             Figure::Gap if scenario.faults.is_empty() => "this load has no faults",
+            Figure::Ack(_) | Figure::Gap if scenario.is_untimed() => UNTIMED,
+            Figure::Event(it) if it.times_records() && scenario.is_untimed() => UNTIMED,
+            Figure::Event(it) if it.is_median() && scenario.acks == "0" => {
+                "with acks=0, an event has only a p99 and a max"
+            }
+            Figure::Rate | Figure::ByteRate
+                if scenario.is_untimed() && !scenario.has_application() =>
+            {
+                UNTIMED
+            }
             _ => return Ok(()),
         };
         Err(refusal(self.text, cause))
     }
 
+    /// A stored `check`, judged again if a release up to 0.7.0 held it against the time until the
+    /// socket.
+    pub(crate) fn corrected(check: &LimitCheck, target: &TargetResult) -> LimitCheck {
+        let is_stale = !target.has_acks() && !check.outcome.contains(END_TO_END);
+        match Limit::parse(&check.limit) {
+            Ok(limit) if is_stale && limit.figure.end_to_end().is_some() => {
+                let ack = &Distribution::new();
+                limit.judge(target, &Latencies { ack, end_to_end: None, commit: None, reply: None })
+            }
+            _ => check.clone(),
+        }
+    }
+
+    /// With `acks=0`, a limit on acknowledgements applies end to end.
     pub(crate) fn judge(&self, target: &TargetResult, latencies: &Latencies<'_>) -> LimitCheck {
+        let Some(figure) = self.figure.end_to_end().filter(|_| !target.has_acks()) else {
+            return self.check(target, latencies);
+        };
+        let name = format!("{}{END_TO_END}", self.name.replace("ack.", ""));
+        Limit { name: &name, figure, ..*self }.check(target, latencies)
+    }
+
+    fn check(&self, target: &TargetResult, latencies: &Latencies<'_>) -> LimitCheck {
         let (measured, format): (_, fn(f64) -> String) = match self.figure {
-            Figure::Ack(it) => (it.of(Some(latencies.ack)), units::duration),
-            Figure::EndToEnd(it) => (it.of(latencies.end_to_end.as_ref()), units::duration),
-            Figure::Commit(it) => (it.of(latencies.commit.as_ref()), units::duration),
+            Figure::Ack(it) => (it.exactly(Some(latencies.ack)), units::duration),
+            Figure::EndToEnd(it) => {
+                let stored = || it.of(target.end_to_end_latency_us.as_ref()?);
+                (it.exactly(latencies.end_to_end.as_ref()).or_else(stored), units::duration)
+            }
+            Figure::Commit(it) => (it.exactly(latencies.commit.as_ref()), units::duration),
             // Rounded down, so that a rate that misses its limit never reads as the limit.
             Figure::Rate => (Some(target.throughput_records_per_s), |it| {
                 if it < 100.0 { units::number(it) } else { units::whole(it.floor()) }
             }),
             Figure::ByteRate => (Some(target.throughput_bytes_per_s), units::bytes_per_s),
-            Figure::Count(of) => (of(target), units::whole),
+            Figure::Count(it) => (it.of(target), it.format()),
             Figure::Event(it) => (it.measured(target), it.format()),
             // If there are too few records for a percentile, it is at most their maximum.
             Figure::Reply(it) => {
                 let latency = latencies.reply.as_ref();
-                (it.of(latency).or_else(|| latency?.max_us()), units::duration)
+                (it.exactly(latency).or_else(|| latency?.max_us()), units::duration)
             }
             Figure::Replies { of, is_share: false } => {
                 (of(target).map(|it| it as f64), units::whole)
@@ -237,11 +283,7 @@ impl<'t> Limit<'t> {
             }
             Figure::LagRecords => (target.lag_max_records.map(|it| it as f64), units::whole),
             Figure::LagTime => (target.lag_max_s.map(|it| it * 1e6), units::duration),
-            Figure::Gap => {
-                let gaps =
-                    target.faults.iter().map(|it| it.longest_gap.map_or(0.0, |it| it.length_us));
-                (gaps.reduce(f64::max), units::duration)
-            }
+            Figure::Gap => (GAP.of(target), GAP.format()),
         };
         let event = if let Figure::Event(event) = self.figure { Some(event) } else { None };
         let is_least = matches!(self.figure, Figure::Rate | Figure::ByteRate)
@@ -264,7 +306,7 @@ impl<'t> Limit<'t> {
                 format!("{} is unknown, because records were not read", self.name)
             }
             None if matches!(self.figure, Figure::EndToEnd(_))
-                && latencies.end_to_end.is_none() =>
+                && target.end_to_end_latency_us.is_none() =>
             {
                 format!("{} was not measured, or is withheld", self.name)
             }

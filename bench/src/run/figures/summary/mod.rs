@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, time::Duration};
 
 use super::{
     application, capacity, events, faults,
-    note::note,
+    note::{JITTER, note},
     verdict::{self, DeliveryCheck},
 };
 use crate::{
@@ -30,9 +30,6 @@ use crate::{
 
 /// Bytes of a record's key, where it has one.
 const KEY_BYTES: f64 = 8.0;
-
-/// How long a record may take beyond `linger.ms` and two round trips without being in a backlog.
-const JITTER: Duration = Duration::from_millis(250);
 
 /// Shortest time over which a use of CPU says anything: the kernel counts idle time in ticks.
 const SPENT_MIN: Duration = Duration::from_millis(500);
@@ -240,7 +237,8 @@ pub(crate) fn measured_time(
 
 fn per_second(count: u64, loads: &[Measurement], scenario: &Scenario) -> f64 {
     let measured = loads.iter().map(|load| {
-        measured_time(scenario, load.end(scenario), load.acks.last, &load.acks.times.ack)
+        let (last, latency) = load.arrival(scenario);
+        measured_time(scenario, load.end(scenario), last, latency)
     });
     let seconds = measured.sum::<Duration>().as_secs_f64();
     if seconds > 0.0 { count as f64 / seconds } else { 0.0 }
