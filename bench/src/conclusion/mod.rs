@@ -37,7 +37,6 @@ use crate::{
 /// All that is said about one run beyond its figures.
 #[derive(Clone, Debug)]
 pub struct Conclusion {
-    pub(crate) kind: Kind,
     pub(crate) question: String,
     /// Never empty. The first sentence answers the question, or says why the run cannot.
     pub(crate) answer: Vec<Sentence>,
@@ -60,7 +59,7 @@ impl Conclusion {
         answer[0] = answer[0].clone().text(mishaps(run));
         let answer = answer.into_iter().map(Sentence::ended).collect();
         let caveats = caveats::all(run, &checks);
-        Self { kind, question: kind.question(run), answer, checks, caveats }
+        Self { question: kind.question(run), answer, checks, caveats }
     }
 
     /// Why the command fails, in one line, unless all checks hold.

@@ -107,7 +107,7 @@ fn each_run(check: impl Fn(&RunResult, &Conclusion)) {
         let mut run = RunResult { valid, invalid_reason, cut_short, targets, ..Default::default() };
         scenario.clone_into(&mut run.manifest.scenario_toml);
         let conclusion = Conclusion::of(&run);
-        assert_eq!(conclusion.kind, kind, "seed {seed}");
+        assert_eq!(Kind::of(&run), kind, "seed {seed}");
         check(&run, &conclusion);
     }
 }
