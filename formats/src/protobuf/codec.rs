@@ -1,49 +1,58 @@
 //! Protobuf records as JSON. A record begins with the indexes of its message in the schema.
 
 use prost_reflect::{
-    DynamicMessage, FileDescriptor, MessageDescriptor, SerializeOptions,
+    DynamicMessage, Kind, MessageDescriptor, ReflectMessage, SerializeOptions, Syntax, Value,
     prost::{Message, encoding},
 };
 
 use super::{
-    compile::{compile, messages_of},
+    compile::{Compiled, compile},
+    indexes::message_at,
     invent::invent,
+    relax::real_name,
+    tree::root_of,
 };
 use crate::{Result, Source, invention::Dice, without_mark};
 
 pub(crate) struct Codec {
-    file: FileDescriptor,
+    schema: Box<Compiled>,
     /// The message that it encodes.
     message: MessageDescriptor,
+    /// The indexes of that message, as a record has them.
+    prefix: Vec<u8>,
 }
 
 impl Codec {
     /// `wanted` is a message's full name, or the end of that.
     pub(crate) fn new(source: &Source, wanted: Option<&str>) -> Result<Self> {
-        let file = compile(source)?;
-        let all = Vec::from_iter(messages_of(&file).into_iter().filter(|it| !it.is_map_entry()));
-        let Some(wanted) = wanted.map(|it| it.trim_start_matches('.')) else {
-            let message = all.first().ok_or("the schema has no message")?.clone();
-            return Ok(Self { file, message });
+        let schema = Box::new(compile(source)?);
+        let all = Vec::from_iter(schema.messages().into_iter().map(|it| it.0));
+        let name = match wanted.map(|it| it.trim_start_matches('.')) {
+            None => all.first(),
+            Some(wanted) => {
+                let exact = all.iter().find(|it| it[1..] == *wanted);
+                let mut ending = all.iter().filter(|it| it.ends_with(&format!(".{wanted}")));
+                let found = exact.or(ending.next().filter(|_| ending.next().is_none()));
+                Some(found.ok_or_else(|| {
+                    let names = Vec::from_iter(all.iter().map(|it| &it[1..])).join(", ");
+                    format!("{wanted} does not name exactly one of the messages {names}")
+                })?)
+            }
         };
-        let exact = all.iter().find(|it| it.full_name() == wanted);
-        let mut ending = all.iter().filter(|it| it.full_name().ends_with(&format!(".{wanted}")));
-        let Some(message) = exact.or(ending.next().filter(|_| ending.next().is_none())) else {
-            let names = Vec::from_iter(all.iter().map(MessageDescriptor::full_name)).join(", ");
-            return Err(format!("{wanted} does not name exactly one of the messages {names}"));
-        };
-        Ok(Self { message: message.clone(), file })
+        let found = name.and_then(|it| schema.message(it).zip(prefix_of(&schema, it)));
+        let (message, prefix) = found.ok_or("the schema has no message")?;
+        Ok(Self { schema, message, prefix })
     }
 
     pub(crate) fn decode(&self, mut record: &[u8]) -> Result<String> {
         let kind =
             self.take_message(&mut record).ok_or("the record names no message of the schema")?;
         let message = DynamicMessage::decode(kind, record).map_err(|error| error.to_string())?;
-        to_json(&message)
+        self.to_json(&message)
     }
 
     pub(crate) fn invent(&self, dice: &mut Dice<'_>) -> Result<String> {
-        to_json(&invent(&self.message, dice, 0)?)
+        self.to_json(&invent(&self.message, dice, 0)?)
     }
 
     /// Reads a count and so many indexes, all as zigzag numbers. A count of 0 is the first message.
@@ -53,12 +62,14 @@ impl Codec {
             usize::try_from(zigzag / 2).ok()
         };
         let count = next()?;
-        let mut message = self.file.messages().nth(if count == 0 { 0 } else { next()? })?;
-        for _ in 1..count {
-            let child = message.child_messages().nth(next()?)?;
-            message = child;
+        let file = self.schema.root();
+        let (mut name, mut messages) = (root_of(file), &file.message_type);
+        for _ in 0..count.max(1) {
+            let message = message_at(messages, if count == 0 { 0 } else { next()? })?;
+            name.extend([".", message.name()]);
+            messages = &message.nested_type;
         }
-        Some(message)
+        self.schema.message(&name)
     }
 
     pub(crate) fn encode(&self, json: &str) -> Result<Vec<u8>> {
@@ -66,31 +77,67 @@ impl Codec {
         let message = DynamicMessage::deserialize(self.message.clone(), &mut reader);
         let message =
             message.and_then(|it| reader.end().map(|()| it)).map_err(|it| it.to_string())?;
-        let is_missing =
-            |it: &prost_reflect::FieldDescriptor| it.is_required() && !message.has_field(it);
-        if let Some(field) = self.message.fields().find(is_missing) {
-            return Err(format!("the field {} is missing", field.name()));
-        }
-        // The path has the number of a descriptor's field before each index.
-        let path = self.message.path().iter().skip(1).step_by(2);
-        let mut indexes = Vec::from_iter(path.map(|it| u64::from(it.unsigned_abs())));
-        if indexes == [0] {
-            indexes.clear();
-        }
-        let mut record = Vec::new();
-        for number in [indexes.len() as u64].into_iter().chain(indexes) {
-            encoding::encode_varint(2 * number, &mut record);
-        }
-        record.extend(message.encode_to_vec());
-        Ok(record)
+        check(&message).map_err(|it| format!("the field {it}"))?;
+        Ok([&self.prefix[..], &message.encode_to_vec()].concat())
+    }
+
+    fn to_json(&self, message: &DynamicMessage) -> Result<String> {
+        let (mut json, options) = (Vec::new(), SerializeOptions::new().skip_default_fields(false));
+        let options = options.use_proto_field_name(!self.schema.has_similar_names);
+        let written =
+            message.serialize_with_options(&mut serde_json::Serializer::new(&mut json), &options);
+        written.map_err(|error| error.to_string())?;
+        String::from_utf8(json).map_err(|error| error.to_string())
     }
 }
 
-fn to_json(message: &DynamicMessage) -> Result<String> {
-    let (mut json, options) = (Vec::new(), SerializeOptions::new().skip_default_fields(false));
-    let options = options.use_proto_field_name(true);
-    let written =
-        message.serialize_with_options(&mut serde_json::Serializer::new(&mut json), &options);
-    written.map_err(|error| error.to_string())?;
-    String::from_utf8(json).map_err(|error| error.to_string())
+fn prefix_of(schema: &Compiled, full_name: &str) -> Option<Vec<u8>> {
+    let mut messages = &schema.root().message_type;
+    let mut indexes = Vec::new();
+    for name in full_name.strip_prefix(&root_of(schema.root()))?.split('.').skip(1) {
+        let at = messages.iter().position(|it| it.name() == name)?;
+        indexes.push(at);
+        messages = &messages[at].nested_type;
+    }
+    if indexes == [0] {
+        indexes.clear();
+    }
+    let mut prefix = Vec::new();
+    for number in [indexes.len()].into_iter().chain(indexes) {
+        encoding::encode_varint(2 * number as u64, &mut prefix);
+    }
+    Some(prefix)
+}
+
+/// Finds what a reader would refuse or drop, at any depth. The error begins with a field's path.
+fn check(message: &DynamicMessage) -> Result<()> {
+    let kind = message.descriptor();
+    if let Some(field) = kind.fields().find(|it| it.is_required() && !message.has_field(it)) {
+        return Err(format!("{} is missing", real_name(field.name())));
+    }
+    for (field, value) in message.fields() {
+        check_value(&field.kind(), value).map_err(|it| real_name(field.name()).to_owned() + &it)?;
+    }
+    for (field, value) in message.extensions() {
+        check_value(&field.kind(), value).map_err(|it| field.json_name().to_owned() + &it)?;
+    }
+    Ok(())
+}
+
+fn check_value(kind: &Kind, value: &Value) -> Result<()> {
+    match (kind, value) {
+        (_, Value::Message(message)) => check(message).map_err(|it| format!(".{it}")),
+        (_, Value::List(items)) => items.iter().try_for_each(|it| check_value(kind, it)),
+        (Kind::Message(entry), Value::Map(entries)) => {
+            let kind = entry.map_entry_value_field().kind();
+            entries.values().try_for_each(|it| check_value(&kind, it))
+        }
+        (Kind::Enum(symbols), Value::EnumNumber(number))
+            if symbols.parent_file().syntax() == Syntax::Proto2
+                && symbols.get_value(*number).is_none() =>
+        {
+            Err(format!(" is {number}, which its enum lacks"))
+        }
+        _ => Ok(()),
+    }
 }

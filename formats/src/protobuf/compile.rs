@@ -1,138 +1,164 @@
-//! Compiles a schema with its references and the bundled imports, all from memory.
+//! Resolves the names of a schema, and builds the descriptors that read and write its records.
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap, HashSet};
 
-use base64::{Engine, prelude::BASE64_STANDARD};
-use prost_reflect::{FileDescriptor, MessageDescriptor};
-use protox::{
-    Compiler, Error,
-    file::{File, FileResolver, GoogleFileResolver},
+use prost_reflect::{
+    DescriptorPool, MessageDescriptor,
+    prost_types::{DescriptorProto, FileDescriptorProto, field_descriptor_proto::Type},
 };
 
-use crate::{Result, Source, without_mark};
+use super::{
+    indexes::{is_ambiguous, is_placeholder, order_as_java},
+    load::{Form, Loaded, Parsed, explain, load},
+    relax::{has_similar_names, relax},
+    tree::{candidates, change_scopes, imports_of, is_entry, messages_of, root_of, visit_scopes},
+};
+use crate::{Result, Source};
 
-/// The name of the schema's own file, as in Confluent's registry.
-const OWN_NAME: &str = "default";
-
-/// The deepest nesting of messages that the parser takes. A descriptor must be valid as text too.
-const DEPTH_MAX: usize = 31;
-
-/// The deepest nesting of any brackets, which the parser follows on its stack.
-const BRACKETS_MAX: usize = DEPTH_MAX + 16;
-
-const BUNDLED: &str = include_str!("bundled.txt");
-
-const NO_EDITIONS: &str = "Protobuf editions are not supported; use proto2 or proto3";
-
-/// The bytes of `text`, if it is a descriptor. No schema's text is valid Base64.
-pub(super) fn descriptor_bytes(text: &str) -> Option<Vec<u8>> {
-    BASE64_STANDARD.decode(text.trim()).ok().filter(|it| !it.is_empty())
+pub(super) struct Compiled {
+    /// It has full names for all types, and its messages in the order of their indexes.
+    pub(super) file: FileDescriptorProto,
+    pub(super) form: Form,
+    /// Whether it is a text whose messages the clients count in two ways.
+    pub(super) is_ambiguous: bool,
+    /// The file that it stands for, if it has only a public import of that.
+    exported: Option<FileDescriptorProto>,
+    /// The imports that it has no file for.
+    pub(super) missing: Vec<String>,
+    /// All files, as [`relax`] has changed them.
+    pub(super) pool: DescriptorPool,
+    /// Whether the fields of `pool` have their real names as their names in JSON.
+    pub(super) has_similar_names: bool,
 }
 
-pub(super) fn compile(source: &Source) -> Result<FileDescriptor> {
-    let imports = source.imports.iter().map(|it| (it.name.clone(), it.text.clone()));
-    let mut texts = HashMap::from_iter(imports);
-    let mut name = OWN_NAME.to_owned();
-    while texts.contains_key(&name) {
-        name.push('_');
+impl Compiled {
+    /// The file whose messages the records name.
+    pub(super) fn root(&self) -> &FileDescriptorProto {
+        self.exported.as_ref().unwrap_or(&self.file)
     }
-    texts.insert(name.clone(), source.text.clone());
-    let mut compiler = Compiler::with_file_resolver(Resolver(texts));
-    compiler.open_file(&name).map_err(|error| explain(&error))?;
-    let file = compiler.descriptor_pool().get_file_by_name(&name).ok_or("the schema is empty")?;
-    let depth = |it: &MessageDescriptor| {
-        std::iter::successors(Some(it.clone()), MessageDescriptor::parent_message).count()
-    };
-    match messages_of(&file).iter().any(|it| !it.is_map_entry() && depth(it) > DEPTH_MAX) {
-        true => Err(too_deep()),
-        false => Ok(file),
+
+    /// The messages that a record can be, with their full names.
+    pub(super) fn messages(&self) -> Vec<(String, &DescriptorProto)> {
+        let mut all = messages_of(self.root());
+        all.retain(|it| !is_entry(it.1) && !is_placeholder(it.1));
+        all
     }
-}
 
-/// All messages of a file, including the nested ones.
-pub(super) fn messages_of(file: &FileDescriptor) -> Vec<MessageDescriptor> {
-    let (mut all, mut at) = (Vec::from_iter(file.messages()), 0);
-    while let Some(message) = all.get(at).cloned() {
-        all.extend(message.child_messages());
-        at += 1;
-    }
-    all
-}
-
-fn too_deep() -> String {
-    format!("messages or options nest deeper than {DEPTH_MAX} levels")
-}
-
-/// Only the debug form of the error has its line and column.
-fn explain(error: &Error) -> String {
-    let (plain, placed) = (error.to_string(), format!("{error:?}"));
-    let text = if placed.ends_with(&plain) { placed } else { plain };
-    let advice = if error.is_file_not_found() { "; add it as a reference" } else { "" };
-    match text.strip_prefix(OWN_NAME).and_then(|it| it.strip_prefix(':')) {
-        Some(rest) => format!("line {rest}{advice}"),
-        None => format!("{text}{advice}"),
+    pub(super) fn message(&self, full_name: &str) -> Option<MessageDescriptor> {
+        self.pool.get_message_by_name(full_name.strip_prefix('.')?)
     }
 }
 
-struct Resolver(HashMap<String, String>);
-
-impl FileResolver for Resolver {
-    fn open_file(&self, name: &str) -> std::result::Result<File, Error> {
-        if let Ok(file) = GoogleFileResolver::new().open_file(name) {
-            return Ok(file);
-        }
-        let mut files = BUNDLED.split("// file: ").skip(1).filter_map(|it| it.split_once('\n'));
-        let bundled = || files.find(|it| it.0 == name).map(|it| it.1);
-        let text = self.0.get(name).map(String::as_str).or_else(bundled);
-        let text = without_mark(text.ok_or_else(|| Error::file_not_found(name))?);
-        match descriptor_bytes(text) {
-            Some(bytes) => from_descriptor(name, bytes).map_err(Error::new),
-            None => {
-                check_text(text).map_err(Error::new).and_then(|()| File::from_source(name, text))
-            }
+pub(super) fn compile(source: &Source) -> Result<Compiled> {
+    let Loaded { mut imports, mut own, missing } = load(source)?;
+    let has_similar_names = imports.iter().chain([&own]).any(|it| has_similar_names(&it.file));
+    let mut linker = Linker { has_similar_names, ..Linker::default() };
+    let linked = imports.iter_mut().chain([&mut own]).try_for_each(|it| linker.add(&mut it.file));
+    linked.map_err(|error| match missing.first() {
+        Some(name) => format!("{error}; add the import '{name}' as a reference"),
+        None => error,
+    })?;
+    let is_ambiguous = !matches!(own.form, Form::Descriptor(_)) && is_ambiguous(&own.file);
+    let exported = exported_name(&own.file);
+    let mut exported = imports.into_iter().find(|it| Some(it.file.name()) == exported);
+    for Parsed { file, form } in exported.iter_mut().chain([&mut own]) {
+        file.source_code_info = None;
+        if matches!(form, Form::JavaText) {
+            order_as_java(file);
         }
     }
+    Ok(Compiled {
+        file: own.file,
+        form: own.form,
+        is_ambiguous,
+        exported: exported.map(|it| it.file),
+        missing,
+        pool: linker.pool,
+        has_similar_names,
+    })
 }
 
-fn from_descriptor(name: &str, mut bytes: Vec<u8>) -> Result<File> {
-    // The name is field 1, and the last value of a field wins.
-    prost_reflect::prost::encoding::string::encode(1, &name.to_owned(), &mut bytes);
-    let file = File::decode_file_descriptor_proto(&bytes[..]);
-    let file = file.map_err(|_| "this is neither the text of a .proto file nor its descriptor")?;
-    match file.file_descriptor_proto().syntax() {
-        "editions" => Err(NO_EDITIONS.to_owned()),
-        _ => Ok(file),
-    }
+fn exported_name(file: &FileDescriptorProto) -> Option<&str> {
+    let mut public = imports_of(file).into_iter().filter(|it| it.1);
+    let is_empty = file.message_type.is_empty() && file.enum_type.is_empty();
+    public.next().filter(|_| is_empty && public.next().is_none()).map(|it| it.0)
 }
 
-/// Refuses editions, and nesting that would overflow the parser's stack.
-fn check_text(mut rest: &str) -> Result<()> {
-    let (mut depth, mut is_first) = (0_usize, true);
-    while let Some(first) = rest.chars().next() {
-        let after = |end: &str| rest[2..].split_once(end).map_or("", |it| it.1);
-        rest = match first {
-            '/' if rest.starts_with("//") => after("\n"),
-            '/' if rest.starts_with("/*") => after("*/"),
-            '"' | '\'' => {
-                let mut is_escaped = false;
-                let ends = |letter: char| {
-                    let ends = letter == '\n' || letter == first && !is_escaped;
-                    is_escaped = letter == '\\' && !is_escaped;
-                    ends
-                };
-                rest[1..].split_once(ends).map_or("", |it| it.1)
-            }
-            _ if is_first && rest.starts_with("edition") => return Err(NO_EDITIONS.to_owned()),
-            _ => {
-                is_first &= first.is_whitespace();
-                depth += usize::from(matches!(first, '{' | '[' | '<'));
-                depth = depth.saturating_sub(matches!(first, '}' | ']' | '>').into());
-                &rest[first.len_utf8()..]
-            }
+#[derive(Default)]
+struct Linker {
+    pool: DescriptorPool,
+    has_similar_names: bool,
+    /// Each message and enum, with the number of its file.
+    types: HashMap<String, (Type, usize)>,
+    /// For each file, the numbers of the files that an import of it brings.
+    exports: HashMap<String, BTreeSet<usize>>,
+    names: Vec<String>,
+}
+
+impl Linker {
+    fn add(&mut self, file: &mut FileDescriptorProto) -> Result<()> {
+        let number = self.names.len();
+        self.names.push(file.name().to_owned());
+        let brought = |is_wanted: fn(bool) -> bool| {
+            let imports = imports_of(file).into_iter().filter(|it| is_wanted(it.1));
+            let others = imports.filter_map(|it| self.exports.get(it.0)).flatten().copied();
+            BTreeSet::from_iter(others.chain([number]))
         };
-        if depth > BRACKETS_MAX {
-            return Err(too_deep());
+        let visible = brought(|_| true);
+        let exports = brought(|is_public| is_public);
+        self.exports.insert(file.name().to_owned(), exports);
+        visit_scopes(file, |scope| {
+            let messages = scope.messages.iter().map(|it| (it.name(), Type::Message));
+            let all = messages.chain(scope.enums.iter().map(|it| (it.name(), Type::Enum)));
+            self.types.extend(all.map(|(name, kind)| (scope.name_of(name), (kind, number))));
+        });
+        self.resolve(file, &visible);
+        let mut relaxed = relax(file, self.has_similar_names);
+        let others = visible.iter().filter(|it| **it != number);
+        relaxed.dependency = others.map(|it| self.names[*it].clone()).collect();
+        self.pool.add_file_descriptor_proto(relaxed).map_err(|error| explain(&error))
+    }
+
+    /// A name that cannot be resolved stays as it is, for the pool to report.
+    fn resolve(&self, file: &mut FileDescriptorProto, visible: &BTreeSet<usize>) {
+        let resolve = |scope: &str, name: &mut Option<String>| {
+            let (full_name, kind) =
+                candidates(scope, name.as_ref()?).into_iter().find_map(|it| {
+                    let kind = self.types.get(&it).filter(|it| visible.contains(&it.1))?.0;
+                    Some((it, kind))
+                })?;
+            *name = Some(full_name);
+            Some(kind)
+        };
+        change_scopes(file, |scope| {
+            scope.messages.iter_mut().for_each(rename_hidden_oneofs);
+            for field in scope.fields.iter_mut().chain(scope.extensions) {
+                field.type_name.take_if(|it| it.is_empty());
+                resolve(scope.name, &mut field.extendee);
+                let kind = resolve(scope.name, &mut field.type_name);
+                if let Some(kind) = kind.filter(|_| field.r#type() != Type::Group) {
+                    field.set_type(kind);
+                }
+            }
+        });
+        let root = root_of(file);
+        for method in file.service.iter_mut().flat_map(|it| &mut it.method) {
+            resolve(&root, &mut method.input_type);
+            resolve(&root, &mut method.output_type);
         }
     }
-    Ok(())
+}
+
+/// An `optional` field has a `oneof` of its own, whose name another field may have.
+fn rename_hidden_oneofs(message: &mut DescriptorProto) {
+    let DescriptorProto { field: fields, oneof_decl: oneofs, .. } = message;
+    let mut taken = HashSet::<String>::from_iter(fields.iter().map(|it| it.name().to_owned()));
+    for field in fields.iter().filter(|it| it.proto3_optional()) {
+        let at = field.oneof_index.and_then(|it| usize::try_from(it).ok());
+        if let Some(name) = at.and_then(|at| oneofs.get_mut(at)?.name.as_mut()) {
+            while !taken.insert(name.clone()) {
+                name.insert(0, 'X');
+            }
+        }
+    }
 }

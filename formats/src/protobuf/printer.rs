@@ -1,147 +1,240 @@
-//! Prints a descriptor as the text of a `.proto` file, the same for every spelling of it.
+//! Prints a schema as the text of a `.proto` file, in the layout of Confluent's registry.
 //!
-//! Imports, options and fields are sorted. Messages keep their order, because records name their
-//! message by its index. That includes the messages which maps and groups stand for.
+//! Every client finds a message at the same index in that text: see [`indexes`](super::indexes).
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::{BTreeMap, HashMap, HashSet};
 
-use prost_reflect::{
-    DynamicMessage, EnumDescriptor, ExtensionDescriptor, FieldDescriptor, FileDescriptor, Kind,
-    MessageDescriptor, ServiceDescriptor, Syntax, Value,
-    prost_types::{
-        FieldDescriptorProto,
-        field_descriptor_proto::{Label, Type},
-    },
+use prost_reflect::prost_types::{
+    DescriptorProto, EnumDescriptorProto, FieldDescriptorProto, MethodDescriptorProto,
+    ServiceDescriptorProto,
+    field_descriptor_proto::{Label, Type},
 };
 
+use super::{
+    compile::Compiled,
+    constant::{Constant, indented, lines, number, quoted},
+    indexes::placeholder_for,
+    options::Options,
+    tree::{Scope, camel_case, imports_of, is_entry, messages_of, root_of},
+};
+use crate::Result;
+
 /// The highest number of a field, which is written as `max`.
-const FIELD_MAX: u32 = (1 << 29) - 1;
+const FIELD_MAX: i32 = (1 << 29) - 1;
 
-pub(super) fn print(file: &FileDescriptor) -> String {
-    let is_proto3 = file.syntax() == Syntax::Proto3;
-    let mut out = Printer { text: String::new(), depth: 0, is_proto3 };
-    out.line(if is_proto3 { "syntax = \"proto3\";" } else { "syntax = \"proto2\";" });
-    if !file.package_name().is_empty() {
-        out.line(&format!("package {};", file.package_name()));
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Style {
+    /// Everything keeps its order.
+    Plain,
+    /// The same without extensions, and without custom options other than Confluent's.
+    WithoutExtensions,
+    /// It is sorted wherever the order means nothing.
+    Canonical,
+    /// As Confluent normalizes: it also sorts the first value of an enum, and maps have no index.
+    Normal,
+}
+
+pub(super) fn print(schema: &Compiled, style: Style) -> Result<String> {
+    let file = &schema.file;
+    let options = Options::of(schema)?;
+    let entries = entries_of(schema, &options, style);
+    let out = Printer { style, is_proto3: file.syntax() == "proto3", options, entries };
+    let mut text = match style {
+        _ if out.is_proto3 => "syntax = \"proto3\";\n".to_owned(),
+        Style::Normal => String::new(),
+        _ => "syntax = \"proto2\";\n".to_owned(),
+    };
+    if !file.package().is_empty() {
+        text.extend(["package ", file.package(), ";\n"]);
     }
-    let proto = file.file_descriptor_proto();
-    let imports = proto.dependency.iter().zip(0..);
-    for (name, at) in BTreeSet::from_iter(imports) {
-        let public = if proto.public_dependency.contains(&at) { "public " } else { "" };
-        out.line(&format!("import {public}{};", quoted(name.as_bytes())));
-    }
-    out.options(&file.options());
-    let extensions = Vec::from_iter(file.extensions());
-    let is_group = |it: &MessageDescriptor| extensions.iter().any(|field| owns_group(field, it));
-    file.messages().filter(|it| !is_group(it)).for_each(|it| out.message(&it));
-    file.enums().for_each(|it| out.enumeration(&it));
-    extensions.iter().for_each(|it| out.extension(it));
-    file.services().for_each(|it| out.service(&it));
-    out.text
+    let imports = out.sorted(imports_of(file), |it| (it.1, it.0));
+    let imports = imports.iter().map(|(name, is_public)| {
+        format!("import {}{};\n", if *is_public { "public " } else { "" }, quoted(name.as_bytes()))
+    });
+    let root = root_of(file);
+    let scope = Scope::of_file(&root, file);
+    let sections = [
+        imports.collect(),
+        out.statements(&root),
+        out.messages(scope) + &out.enums(scope),
+        out.extensions(scope),
+        file.service.iter().map(|it| out.service(scope, it)).collect(),
+    ];
+    sections.iter().filter(|it| !it.is_empty()).for_each(|it| text.extend(["\n", it]));
+    Ok(text)
 }
 
-fn owns_group(extension: &ExtensionDescriptor, message: &MessageDescriptor) -> bool {
-    extension.is_group() && extension.kind().as_message() == Some(message)
+/// The messages that are printed as `map<…>`, by their full names.
+fn entries_of<'a>(
+    schema: &'a Compiled,
+    options: &Options,
+    style: Style,
+) -> HashMap<String, &'a DescriptorProto> {
+    let all = messages_of(&schema.file);
+    let maps = HashSet::<&str>::from_iter(all.iter().flat_map(|(name, message)| {
+        let is_own = move |it: &&str| it.rsplit_once('.').is_some_and(|it| it.0 == name);
+        let lists = message.field.iter().filter(|it| it.label() == Label::Repeated);
+        lists.map(FieldDescriptorProto::type_name).filter(is_own)
+    }));
+    // That syntax has no place for more options.
+    let is_plain = |name: &str| {
+        let parts = ["", ".key", ".value"].map(|it| options.list(&format!("{name}{it}")).len());
+        maps.contains(name) && parts == [1, 0, 0]
+    };
+    let entries = all.iter().filter(|it| is_entry(it.1));
+    entries.filter(|it| style == Style::Normal || is_plain(&it.0)).cloned().collect()
 }
 
-/// The message that a map or a group defines.
-fn owned_message(field: &FieldDescriptor) -> Option<MessageDescriptor> {
-    field.kind().as_message().filter(|_| field.is_map() || field.is_group()).cloned()
-}
-
-struct Printer {
-    text: String,
-    depth: usize,
+struct Printer<'a> {
+    style: Style,
     is_proto3: bool,
+    options: Options,
+    entries: HashMap<String, &'a DescriptorProto>,
 }
 
-/// What a message has yet to print.
-struct Pending {
-    nested: VecDeque<MessageDescriptor>,
-    /// By falling number.
-    fields: Vec<FieldDescriptor>,
+/// An empty line parts each two of the sections.
+fn block(head: &str, sections: &[String]) -> String {
+    let sections = sections.iter().filter(|it| !it.is_empty());
+    format!("{head} {{{}}}\n", String::from_iter(sections.map(|it| format!("\n{}", indented(it)))))
 }
 
-impl Printer {
-    fn line(&mut self, line: &str) {
-        self.text.extend([&"  ".repeat(self.depth), line, "\n"]);
+fn range(keyword: &str, first: i32, last: i32, max: i32) -> String {
+    match last {
+        _ if first == last => format!("{keyword} {first}"),
+        _ if last >= max => format!("{keyword} {first} to max"),
+        _ => format!("{keyword} {first} to {last}"),
     }
+}
 
-    fn block(&mut self, head: &str, body: impl FnOnce(&mut Self)) {
-        if self.depth == 0 {
-            self.text.push('\n');
+impl Printer<'_> {
+    fn sorted<T, K: Ord>(
+        &self,
+        items: impl IntoIterator<Item = T>,
+        key: impl FnMut(&T) -> K,
+    ) -> Vec<T> {
+        let mut items = Vec::from_iter(items);
+        if matches!(self.style, Style::Canonical | Style::Normal) {
+            items.sort_by_key(key);
         }
-        self.line(&format!("{head} {{"));
-        self.depth += 1;
-        body(self);
-        self.depth -= 1;
-        self.line("}");
+        items
     }
 
-    fn options(&mut self, options: &DynamicMessage) {
-        assignments(options).iter().for_each(|it| self.line(&format!("option {it};")));
-    }
-
-    fn message(&mut self, message: &MessageDescriptor) {
-        self.block(&format!("message {}", message.name()), |out| out.body(message));
-    }
-
-    fn body(&mut self, message: &MessageDescriptor) {
-        self.options(&message.options());
-        self.ranges("reserved", message.reserved_ranges().map(field_range));
-        self.reserved_names(message.reserved_names());
-        self.ranges("extensions", message.extension_ranges().map(field_range));
-        let extensions = Vec::from_iter(message.child_extensions());
-        let nested = message.child_messages();
-        let nested = nested.filter(|it| !extensions.iter().any(|field| owns_group(field, it)));
-        let mut fields = Vec::from_iter(message.fields());
-        fields.sort_by_key(|it| std::cmp::Reverse(it.number()));
-        let mut pending = Pending { nested: nested.collect(), fields };
-        while let Some(field) = pending.fields.pop() {
-            if let Some(owned) = owned_message(&field).filter(|it| pending.nested.contains(it)) {
-                while let Some(earlier) = pending.nested.pop_front().filter(|it| *it != owned) {
-                    self.nested(&earlier, &mut pending);
-                }
-            }
-            self.member(&field, &mut pending);
+    /// The options of an element and `more`, each as `name = value`.
+    fn assignments(&self, element: &str, more: Vec<(String, Constant)>) -> Vec<String> {
+        let bare = |name: &str| name.replace(['(', ')'], "").trim_start_matches('.').to_owned();
+        let mut all = self.options.list(element);
+        if self.style == Style::WithoutExtensions {
+            all.retain(|it| !it.0.starts_with('(') || bare(&it.0).starts_with("confluent."));
         }
-        while let Some(nested) = pending.nested.pop_front() {
-            self.nested(&nested, &mut pending);
-        }
-        message.child_enums().for_each(|it| self.enumeration(&it));
-        extensions.iter().for_each(|it| self.extension(it));
+        let all = self.sorted(all.into_iter().chain(more), |it| bare(&it.0));
+        all.iter().map(|(name, value)| format!("{name} = {value}")).collect()
     }
 
-    /// Prints a nested message, or the field that defines it.
-    fn nested(&mut self, message: &MessageDescriptor, pending: &mut Pending) {
-        let owns = |it: &FieldDescriptor| owned_message(it).as_ref() == Some(message);
-        match pending.fields.iter().position(owns) {
-            Some(at) => {
-                let field = pending.fields.remove(at);
-                self.member(&field, pending);
-            }
-            None if message.parent_message().is_some_and(|it| it.fields().any(|it| owns(&it))) => {}
-            None => self.message(message),
+    fn statements(&self, element: &str) -> String {
+        self.assignments(element, Vec::new()).iter().flat_map(|it| ["option ", it, ";\n"]).collect()
+    }
+
+    fn bracketed(&self, element: &str, more: Vec<(String, Constant)>) -> String {
+        match &self.assignments(element, more)[..] {
+            [] => String::new(),
+            [only] => format!(" [{only}]"),
+            all => format!(" [\n{}]", lines(all.iter().cloned())),
         }
     }
 
-    /// Prints a field, or the whole `oneof` that it is in.
-    fn member(&mut self, field: &FieldDescriptor, pending: &mut Pending) {
-        let Some(oneof) = field.containing_oneof().filter(|it| !it.is_synthetic()) else {
-            return self.field(field.field_descriptor_proto(), &field.kind(), &field.options());
+    /// The messages of a scope. A map or a group gets its index from a placeholder.
+    fn messages(&self, scope: Scope<'_>) -> String {
+        let groups = scope.groups();
+        let is_map = |it: &DescriptorProto| self.entries.contains_key(&scope.name_of(it.name()));
+        let is_group = |it: &DescriptorProto| groups.contains(&it.name());
+        let mut taken =
+            HashSet::<_>::from_iter(scope.messages.iter().map(|it| it.name().to_owned()));
+        let is_placed = |it: &DescriptorProto| {
+            self.style == Style::Normal || taken.contains(&placeholder_for(it.name()))
         };
-        pending.fields.retain(|it| it.containing_oneof().as_ref() != Some(&oneof));
-        let mut members = Vec::from_iter(oneof.fields());
-        members.sort_by_key(FieldDescriptor::number);
-        self.block(&format!("oneof {}", oneof.name()), |out| {
-            out.options(&oneof.options());
-            members
-                .iter()
-                .for_each(|it| out.field(it.field_descriptor_proto(), &it.kind(), &it.options()));
-        });
+        let last =
+            scope.messages.iter().rposition(|it| !(is_map(it) || is_group(it) && is_placed(it)));
+        let mut text = String::new();
+        for message in &scope.messages[..last.map_or(0, |it| it + 1)] {
+            if !is_map(message) && !is_group(message) {
+                let head = format!("message {}", message.name());
+                text += &block(&head, &self.body(&scope.name_of(message.name()), message));
+            } else if is_group(message) || self.style != Style::Normal {
+                // Java does not always begin the name of an entry with a capital.
+                let mut name = placeholder_for(&camel_case(&format!("_{}", message.name())));
+                if is_group(message) {
+                    name = placeholder_for(message.name());
+                }
+                while !taken.insert(name.clone()) {
+                    name = placeholder_for(&name);
+                }
+                text += &block(&format!("message {name}"), &[]);
+            }
+        }
+        text
     }
 
-    fn field(&mut self, field: &FieldDescriptorProto, kind: &Kind, options: &DynamicMessage) {
+    fn body(&self, name: &str, message: &DescriptorProto) -> Vec<String> {
+        let scope = Scope::of_message(name, message);
+        let mut oneofs = BTreeMap::<Option<i32>, Vec<&FieldDescriptorProto>>::new();
+        for field in self.sorted(&message.field, |it| it.number()) {
+            let oneof = field.oneof_index.filter(|_| !field.proto3_optional());
+            oneofs.entry(oneof).or_default().push(field);
+        }
+        let fields =
+            |all: &[&FieldDescriptorProto]| all.iter().map(|it| self.field(scope, it)).collect();
+        let plain = fields(&oneofs.remove(&None).unwrap_or_default());
+        let oneofs = self.sorted(oneofs, |it| it.1.first().map(|it| it.number()));
+        let oneofs = oneofs.iter().filter_map(|(at, members)| {
+            let name = message.oneof_decl.get(usize::try_from((*at)?).ok()?)?.name();
+            let sections = [self.statements(&scope.name_of(name)), fields(members)];
+            Some(block(&format!("oneof {name}"), &sections))
+        });
+        let reserved = message.reserved_range.iter();
+        let reserved = reserved.map(|it| (it.start(), it.end().saturating_sub(1)));
+        let mut sections = vec![
+            self.reserved(reserved, &message.reserved_name, FIELD_MAX),
+            self.statements(name),
+            plain,
+            oneofs.collect(),
+            self.extension_ranges(scope, message),
+            self.extensions(scope),
+            self.messages(scope) + &self.enums(scope),
+        ];
+        let has_map = message.field.iter().any(|it| self.entries.contains_key(it.type_name()));
+        let has_messages = sections.last().is_some_and(|it| it.starts_with("message"));
+        if has_messages && (has_map || !scope.groups().is_empty()) {
+            sections[2..].rotate_right(1);
+        }
+        sections
+    }
+
+    fn reserved(
+        &self,
+        ranges: impl Iterator<Item = (i32, i32)>,
+        names: &[String],
+        max: i32,
+    ) -> String {
+        let ranges = self.sorted(ranges, |it| *it).into_iter();
+        let ranges = ranges.map(|(first, last)| range("reserved", first, last, max));
+        let names = self.sorted(names, |it| *it).into_iter();
+        let names = names.map(|it| format!("reserved {}", quoted(it.as_bytes())));
+        ranges.chain(names).map(|it| it + ";\n").collect()
+    }
+
+    fn extension_ranges(&self, scope: Scope<'_>, message: &DescriptorProto) -> String {
+        let ranges =
+            message.extension_range.iter().filter(|_| self.style != Style::WithoutExtensions);
+        let ranges = self.sorted(ranges, |it| it.start()).into_iter().map(|it| {
+            let options = self.bracketed(&scope.name_of(&it.start().to_string()), Vec::new());
+            range("extensions", it.start(), it.end().saturating_sub(1), FIELD_MAX)
+                + &options
+                + ";\n"
+        });
+        ranges.collect()
+    }
+
+    fn field(&self, scope: Scope<'_>, field: &FieldDescriptorProto) -> String {
         let label = match field.label() {
             Label::Repeated => "repeated ",
             Label::Required => "required ",
@@ -149,187 +242,97 @@ impl Printer {
             Label::Optional if self.is_proto3 || field.oneof_index.is_some() => "",
             Label::Optional => "optional ",
         };
-        let (name, number, options) = (field.name(), field.number(), field_options(field, options));
-        match kind.as_message() {
-            Some(entry) if entry.is_map_entry() => {
-                let key = type_name(&entry.map_entry_key_field().kind());
-                let value = type_name(&entry.map_entry_value_field().kind());
-                self.line(&format!("map<{key}, {value}> {name} = {number}{options};"));
-            }
-            Some(group) if field.r#type() == Type::Group => {
+        let options = self.bracketed(&scope.name_of(field.name()), own_options(field));
+        let (name, number) = (field.name(), field.number());
+        let entry =
+            self.entries.get(field.type_name()).filter(|_| field.label() == Label::Repeated);
+        if let Some([key, value]) = entry.map(|it| &it.field[..]) {
+            return format!("map<{}, {}> {name} = {number}{options};\n", kind(key), kind(value));
+        }
+        let is_body = |it: &&DescriptorProto| scope.name_of(it.name()) == field.type_name();
+        let groups = if field.r#type() == Type::Group { scope.messages } else { &[] };
+        match groups.iter().find(is_body) {
+            Some(group) => {
                 let head = format!("{label}group {} = {number}{options}", group.name());
-                self.block(&head, |out| out.body(group));
+                block(&head, &self.body(field.type_name(), group))
             }
-            _ => self.line(&format!("{label}{} {name} = {number}{options};", type_name(kind))),
+            None => format!("{label}{} {name} = {number}{options};\n", kind(field)),
         }
     }
 
-    fn extension(&mut self, it: &ExtensionDescriptor) {
-        self.block(&format!("extend .{}", it.containing_message().full_name()), |out| {
-            out.field(it.field_descriptor_proto(), &it.kind(), &it.options());
-        });
-    }
-
-    fn enumeration(&mut self, enumeration: &EnumDescriptor) {
-        self.block(&format!("enum {}", enumeration.name()), |out| {
-            out.options(&enumeration.options());
-            let range =
-                |it: std::ops::RangeInclusive<i32>| (i64::from(*it.start()), it.end().to_string());
-            out.ranges("reserved", enumeration.reserved_ranges().map(range));
-            out.reserved_names(enumeration.reserved_names());
-            // The first value is the default, so they keep their order.
-            for value in &enumeration.enum_descriptor_proto().value {
-                let options = enumeration.get_value_by_name(value.name()).map(|it| it.options());
-                let options = bracketed(&options.as_ref().map(assignments).unwrap_or_default());
-                out.line(&format!("{} = {}{options};", value.name(), value.number()));
+    fn extensions(&self, scope: Scope<'_>) -> String {
+        let mut extended = Vec::<(&str, Vec<&FieldDescriptorProto>)>::new();
+        for field in scope.extensions.iter().filter(|_| self.style != Style::WithoutExtensions) {
+            match extended.iter_mut().find(|it| it.0 == field.extendee()) {
+                Some((_, fields)) => fields.push(field),
+                None => extended.push((field.extendee(), vec![field])),
             }
+        }
+        let blocks = extended.into_iter().map(|(name, fields)| {
+            let fields = self.sorted(fields, |it| it.number()).into_iter();
+            block(&format!("extend {name}"), &[fields.map(|it| self.field(scope, it)).collect()])
         });
+        blocks.collect()
     }
 
-    fn service(&mut self, service: &ServiceDescriptor) {
-        self.block(&format!("service {}", service.name()), |out| {
-            out.options(&service.options());
-            for method in service.methods() {
-                let side = |is_stream, it: MessageDescriptor| {
-                    format!("({}.{})", if is_stream { "stream " } else { "" }, it.full_name())
-                };
-                let input = side(method.is_client_streaming(), method.input());
-                let output = side(method.is_server_streaming(), method.output());
-                let head = format!("rpc {}{input} returns {output}", method.name());
-                out.block(&head, |out| out.options(&method.options()));
+    fn enums(&self, scope: Scope<'_>) -> String {
+        scope.enums.iter().map(|it| self.enumeration(&scope.name_of(it.name()), it)).collect()
+    }
+
+    fn enumeration(&self, name: &str, it: &EnumDescriptorProto) -> String {
+        let reserved = it.reserved_range.iter().map(|it| (it.start(), it.end()));
+        let mut text =
+            self.reserved(reserved, &it.reserved_name, i32::MAX) + &self.statements(name);
+        // The first value is the default in proto2, and the first name of a number is its usual one.
+        let default = it.value.first().filter(|_| !self.is_proto3).map(|it| it.number());
+        let values = self.sorted(&it.value, |it| match self.style {
+            Style::Normal => (true, it.number(), it.name()),
+            _ => (Some(it.number()) != default, it.number(), ""),
+        });
+        for value in values {
+            let options = self.bracketed(&format!("{name}.{}", value.name()), Vec::new());
+            text.extend([value.name(), " = ", &value.number().to_string(), &options, ";\n"]);
+        }
+        block(&format!("enum {}", it.name()), &[text])
+    }
+
+    fn service(&self, scope: Scope<'_>, service: &ServiceDescriptorProto) -> String {
+        let name = scope.name_of(service.name());
+        let method = |it: &MethodDescriptorProto| {
+            let side =
+                |is_stream, name| format!("({}{name})", if is_stream { "stream " } else { "" });
+            let input = side(it.client_streaming(), it.input_type());
+            let output = side(it.server_streaming(), it.output_type());
+            let head = format!("rpc {} {input} returns {output}", it.name());
+            match self.statements(&format!("{name}.{}", it.name())) {
+                options if options.is_empty() => head + ";\n",
+                options => format!("{};\n", block(&head, &[options]).trim_end()),
             }
-        });
-    }
-
-    /// Each range is its first number and its last.
-    fn ranges(&mut self, keyword: &str, ranges: impl Iterator<Item = (i64, String)>) {
-        for (first, last) in BTreeSet::from_iter(ranges) {
-            let rest =
-                if first.to_string() == last { String::new() } else { format!(" to {last}") };
-            self.line(&format!("{keyword} {first}{rest};"));
-        }
-    }
-
-    fn reserved_names<'a>(&mut self, names: impl Iterator<Item = &'a str>) {
-        for name in BTreeSet::from_iter(names) {
-            self.line(&format!("reserved {};", quoted(name.as_bytes())));
-        }
+        };
+        let sections = [self.statements(&name), service.method.iter().map(method).collect()];
+        block(&format!("service {}", service.name()), &sections)
     }
 }
 
-fn field_range(range: std::ops::Range<u32>) -> (i64, String) {
-    let last = range.end.saturating_sub(1);
-    (range.start.into(), if last >= FIELD_MAX { "max".to_owned() } else { last.to_string() })
+fn kind(field: &FieldDescriptorProto) -> String {
+    let scalar = || field.r#type().as_str_name().trim_start_matches("TYPE_").to_lowercase();
+    field.type_name.clone().unwrap_or_else(scalar)
 }
 
-pub(super) fn type_name(kind: &Kind) -> String {
-    match kind {
-        Kind::Message(message) => format!(".{}", message.full_name()),
-        Kind::Enum(enumeration) => format!(".{}", enumeration.full_name()),
-        scalar => format!("{scalar:?}"),
-    }
-}
-
-fn field_options(field: &FieldDescriptorProto, options: &DynamicMessage) -> String {
+/// What a text has among a field's options, and a descriptor beside them.
+fn own_options(field: &FieldDescriptorProto) -> Vec<(String, Constant)> {
     let default = field.default_value.as_ref().map(|text| match field.r#type() {
         Type::String => quoted(text.as_bytes()),
         // A descriptor has these with their escapes already.
         Type::Bytes => format!("\"{text}\""),
+        Type::Float => text.parse::<f32>().map_or_else(|_| text.clone(), |it| number(&it)),
+        Type::Double => text.parse::<f64>().map_or_else(|_| text.clone(), |it| number(&it)),
         _ => text.clone(),
     });
-    let json_name = field.json_name.as_ref().filter(|it| **it != usual_json_name(field.name()));
-    let own = [
-        default.map(|it| format!("default = {it}")),
-        json_name.map(|it| format!("json_name = {}", quoted(it.as_bytes()))),
-    ];
-    bracketed(&Vec::from_iter(own.into_iter().flatten().chain(assignments(options))))
-}
-
-/// Some clients' descriptors spell this name out, and others leave it out.
-fn usual_json_name(name: &str) -> String {
-    let capital = |word: &str| {
-        let mut letters = word.chars();
-        String::from_iter(
-            letters.next().map(|it| it.to_ascii_uppercase()).into_iter().chain(letters),
-        )
-    };
-    let mut words = name.split('_');
-    words.next().unwrap_or_default().to_owned() + &String::from_iter(words.map(capital))
-}
-
-fn bracketed(options: &[String]) -> String {
-    if options.is_empty() { String::new() } else { format!(" [{}]", options.join(", ")) }
-}
-
-/// Each option as `name = value`.
-fn assignments(options: &DynamicMessage) -> Vec<String> {
-    let mut all = Vec::new();
-    for (name, kind, value) in members(options, ['(', ')']) {
-        let values = value.as_list().unwrap_or(std::slice::from_ref(value));
-        all.extend(values.iter().map(|it| format!("{name} = {}", constant(&kind, it))));
-    }
-    all
-}
-
-/// The fields that are set, and the extensions with their names between `brackets`.
-fn members(message: &DynamicMessage, [open, close]: [char; 2]) -> Vec<(String, Kind, &Value)> {
-    let fields = message.fields().map(|(field, it)| (field.name().to_owned(), field.kind(), it));
-    let extensions = message
-        .extensions()
-        .map(|(field, it)| (format!("{open}{}{close}", field.full_name()), field.kind(), it));
-    fields.chain(extensions).filter(|it| it.0 != "uninterpreted_option").collect()
-}
-
-/// A value in Protobuf's text format. Maps are sorted, which the library's printer does not do.
-fn constant(kind: &Kind, value: &Value) -> String {
-    let list = |items: Vec<String>| format!("[{}]", items.join(", "));
-    match (kind, value) {
-        (_, Value::Bool(it)) => it.to_string(),
-        (_, Value::I32(it)) => it.to_string(),
-        (_, Value::I64(it)) => it.to_string(),
-        (_, Value::U32(it)) => it.to_string(),
-        (_, Value::U64(it)) => it.to_string(),
-        (_, Value::F32(it)) => format!("{it:?}").to_lowercase(),
-        (_, Value::F64(it)) => format!("{it:?}").to_lowercase(),
-        (_, Value::String(it)) => quoted(it.as_bytes()),
-        (_, Value::Bytes(it)) => quoted(it),
-        (_, Value::EnumNumber(number)) => {
-            let known = kind.as_enum().and_then(|it| it.get_value(*number));
-            known.map_or_else(|| number.to_string(), |it| it.name().to_owned())
-        }
-        (_, Value::List(items)) => list(items.iter().map(|it| constant(kind, it)).collect()),
-        (_, Value::Message(message)) => {
-            let member = |(name, kind, it): (String, Kind, &Value)| {
-                format!("{name}: {}", constant(&kind, it))
-            };
-            let members = Vec::from_iter(members(message, ['[', ']']).into_iter().map(member));
-            format!("{{{}}}", members.join(", "))
-        }
-        (_, Value::Map(entries)) => {
-            let of_values =
-                kind.as_message().map_or(Kind::String, |it| it.map_entry_value_field().kind());
-            let entries = entries.iter().map(|(key, it)| {
-                let key = constant(&Kind::String, &key.clone().into());
-                format!("{{key: {key}, value: {}}}", constant(&of_values, it))
-            });
-            list(Vec::from_iter(BTreeSet::from_iter(entries)))
-        }
-    }
-}
-
-/// A string literal. Control characters and bytes that are not UTF-8 are escaped.
-fn quoted(bytes: &[u8]) -> String {
-    let octal = |bytes: &[u8]| String::from_iter(bytes.iter().map(|it| format!("\\{it:03o}")));
-    let mut text = String::from('"');
-    for chunk in bytes.utf8_chunks() {
-        for letter in chunk.valid().chars() {
-            match letter {
-                '"' | '\\' => text.extend(['\\', letter]),
-                _ if letter.is_control() => text += &octal(letter.to_string().as_bytes()),
-                _ => text.push(letter),
-            }
-        }
-        text += &octal(chunk.invalid());
-    }
-    text + "\""
+    // Some clients' descriptors spell the usual name out, and others leave it out.
+    let json_name = field.json_name.as_ref().filter(|it| **it != camel_case(field.name()));
+    let all = [("default", default), ("json_name", json_name.map(|it| quoted(it.as_bytes())))];
+    all.into_iter()
+        .filter_map(|(name, it)| Some((name.to_owned(), Constant::Scalar(it?))))
+        .collect()
 }
