@@ -10,6 +10,7 @@ mod backlog;
 mod capacity;
 mod event;
 mod fault;
+mod guarantee;
 mod latency;
 mod observed;
 mod old_places;
@@ -33,6 +34,7 @@ pub(crate) use event::{Activity, CALM, EventFigure, ROLLING_RESTART, event_names
 pub use event::{EventFigures, EventStatus};
 pub(crate) use fault::hand_back_name;
 pub use fault::{FaultDelivery, FaultKind, FaultResult, Gap};
+pub use guarantee::{Acks, Guarantee};
 pub use latency::{CurvePoint, Latency, Stages};
 pub use observed::{HostFigures, HostUse, LimitCheck, PartitionFigures, StoredBatches, Throttling};
 pub(crate) use plan::KNEE_RULE;
@@ -144,6 +146,8 @@ pub struct TargetResult {
     pub invalid_reason: Option<String>,
     /// What an acknowledgement meant, in words: flushed, or in memory.
     pub durability: String,
+    /// The same in parts, since 0.8.0. [`TargetResult::guarantee`] has it for every release.
+    pub guarantee: Option<Guarantee>,
     /// Version and settings of the broker, as read through the protocol.
     pub broker: BTreeMap<String, String>,
     /// Acknowledged records per second after the warm-up.

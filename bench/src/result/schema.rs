@@ -118,6 +118,7 @@ fn full() -> RunResult {
 fn observed() -> TargetResult {
     TargetResult {
         phase: Some(Phase::Effect),
+        guarantee: Some(super::Guarantee::default()),
         topic: [("a".to_owned(), "b".to_owned())].into(),
         stored_batches: Some(StoredBatches::default()),
         host: Some(HostFigures { cpu_us_per_record: Some(1.5), ..HostFigures::default() }),

@@ -84,6 +84,7 @@ pub(crate) fn target(name: &str, scenario: &Scenario, loads: &[Measurement]) -> 
         faults: (1..).zip(loads).flat_map(|(at, it)| faults::results(it, scenario, at)).collect(),
         ..observed(loads, scenario)
     };
+    result.guarantee = Some(result.guarantee());
     application::add_figures(&mut result, scenario, loads);
     let note = loads.first().map(|load| note(&result, load, scenario)).unwrap_or_default();
     let limits = limits(scenario, &result, &times.ack, loads);
