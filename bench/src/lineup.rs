@@ -59,7 +59,8 @@ impl Lineup {
     }
 
     /// The longest preheating of a target, in seconds.
-    pub(crate) fn longest_preheat_s(&self, limit_s: u64) -> u64 {
+    #[must_use]
+    pub fn longest_preheat_s(&self, limit_s: u64) -> u64 {
         let has_jvm =
             self.targets.iter().any(|it| nodes_of(it).is_some() && it.starts_with("kafka"));
         self.preheat_s.unwrap_or(if has_jvm { limit_s } else { 0 })

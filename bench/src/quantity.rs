@@ -12,7 +12,7 @@ use millrace_base::text::{parse_bytes, parse_count, parse_time};
 pub type Parsed<T> = Result<T, String>;
 
 /// A time in whole seconds.
-pub(crate) fn seconds(text: &str) -> Parsed<u64> {
+pub fn seconds(text: &str) -> Parsed<u64> {
     parse_time(text, Duration::from_secs(1))
         .ok_or_else(|| "expected whole seconds, such as 30, 1h30m or 36h (not 1.5d)".to_owned())
 }

@@ -153,11 +153,12 @@ impl Guarantee {
         let holders = match (self.acks, self.replicas, self.min_replicas) {
             (None, ..) => return "The result does not say what an acknowledgement meant.".into(),
             (Some(Acks::Nobody), ..) => {
-                let then = self
-                    .fsync
-                    .map_or("the result does not reveal whether the brokers fsync", |it| {
+                let then = self.fsync.map_or(
+                    "the result does not reveal whether the brokers fsync",
+                    |it| {
                         if it { "the brokers fsync each one" } else { "they wait for no fsync" }
-                    });
+                    },
+                );
                 return format!(
                     "Nothing is acknowledged, so any record can be lost unnoticed, and {then}."
                 );

@@ -36,7 +36,9 @@ pub(crate) use fault::hand_back_name;
 pub use fault::{FaultDelivery, FaultKind, FaultResult, Gap};
 pub use guarantee::{Acks, Guarantee};
 pub use latency::{CurvePoint, Latency, Stages};
-pub use observed::{HostFigures, HostUse, LimitCheck, PartitionFigures, StoredBatches, Throttling};
+pub use observed::{
+    Behind, HostFigures, HostUse, LimitCheck, PartitionFigures, StoredBatches, Throttling,
+};
 pub(crate) use plan::KNEE_RULE;
 pub use plan::{Estimate, Goal, Knee, Lineup, Point, Preference, Question, WorkerClock};
 pub use preheat::Preheat;
@@ -144,6 +146,8 @@ pub struct TargetResult {
     pub valid: bool,
     /// Why not.
     pub invalid_reason: Option<String>,
+    /// Who fell behind, if that is the only reason. It does not make a sweep invalid.
+    pub behind: Option<Behind>,
     /// What an acknowledgement meant, in words: flushed, or in memory.
     pub durability: String,
     /// The same in parts, since 0.8.0. [`TargetResult::guarantee`] has it for every release.
@@ -301,6 +305,8 @@ pub struct Repetition {
     pub ack_p99_us: Option<f64>,
     /// Its 99.9th percentile.
     pub ack_p99_9_us: Option<f64>,
+    /// Median end-to-end latency in microseconds.
+    pub end_to_end_p50_us: Option<f64>,
     /// 99th percentile of the end-to-end latency in microseconds.
     pub end_to_end_p99_us: Option<f64>,
     /// CPU time of the broker's processes for each acknowledged record.

@@ -19,6 +19,16 @@ pub struct StoredBatches {
     pub codec: String,
 }
 
+/// Who fell behind the rate of a load.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Behind {
+    /// The brokers did not carry it.
+    Brokers,
+    /// The load generator did not offer it, so nothing is known about the brokers.
+    Clients,
+}
+
 /// The throttle times with which brokers enforced a quota, including the warm-up.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Throttling {

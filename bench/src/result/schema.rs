@@ -118,6 +118,7 @@ fn full() -> RunResult {
 fn observed() -> TargetResult {
     TargetResult {
         phase: Some(Phase::Effect),
+        behind: Some(super::Behind::Brokers),
         guarantee: Some(super::Guarantee::default()),
         topic: [("a".to_owned(), "b".to_owned())].into(),
         stored_batches: Some(StoredBatches::default()),

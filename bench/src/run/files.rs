@@ -97,7 +97,7 @@ impl Recorded {
                  acknowledgements up to its last checkpoint"
                     .to_owned(),
             );
-        } else if loads.iter().any(|load| load.is_unchecked) {
+        } else if loads.iter().any(|load| load.is_unchecked && load.given_up.is_none()) {
             notices.push(
                 "the signal ended the read of the records, so they were not checked for loss"
                     .to_owned(),

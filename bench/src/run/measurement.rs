@@ -84,6 +84,8 @@ pub(crate) struct Measurement {
     pub(crate) arrivals: Option<Timetable>,
     /// When a signal stopped the producers, if one did.
     pub(crate) cut_at: Option<Duration>,
+    /// The records per second that got through, if the load was given up because it overran.
+    pub(crate) given_up: Option<f64>,
     /// Whether a signal ended the read of the records, so that unread ones are not known to be
     /// lost.
     pub(crate) is_unchecked: bool,

@@ -54,7 +54,7 @@ pub use files::Recorded;
 pub use floor::FloorWriter;
 pub use live::LiveFigures;
 pub use preflight::{PlannedLoads, build_drivers};
-pub use runner::{Progress, Runner, knee::check_search, tune::plan_tuning};
+pub use runner::{Progress, Runner, knee::check_search, rounds::plan_rounds, tune::plan_tuning};
 pub use worker::{serve, serve_stdio};
 
 pub use crate::records::Samples;

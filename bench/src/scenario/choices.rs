@@ -129,4 +129,7 @@ pub enum Design {
     Grid,
     /// A small set of combinations that covers every pair of values
     Pairwise,
+    /// For each guarantee, the first values and each other value by itself; other rates only with
+    /// the first acks
+    Star,
 }

@@ -5,7 +5,7 @@ use std::fmt;
 use clap::ValueEnum;
 
 use super::{
-    choices::{BatchAs, Content, Driver, Mode, Pacer},
+    choices::{BatchAs, Content, Design, Driver, Mode, Pacer},
     fields::{PRODUCER_FIELDS, Scenario, setting_name},
 };
 use crate::arrivals::Pattern;
@@ -81,7 +81,7 @@ pub(crate) fn effective_settings(toml: &str) -> String {
     let Ok(points) = scenario.points() else { return toml.to_owned() };
     let has_effect = |line: &&str| match line.split_once(" = ") {
         Some((_, "[]" | "\"\"")) => false,
-        Some(("design", _)) => scenario.vary.len() > 2,
+        Some(("design", _)) => scenario.vary.len() > 2 || scenario.design == Design::Star,
         Some((key, _)) => {
             !scenario.varies(key) && points.iter().any(|(_, it)| it.why_unused(key).is_none())
         }
@@ -208,6 +208,10 @@ impl Scenario {
             "burst_period_ms" => (self.arrivals != Pattern::Bursts, "without --arrivals bursts"),
             "ramp_from" => (self.arrivals != Pattern::Ramp, "without --arrivals ramp"),
             "trace" => (self.arrivals != Pattern::Trace, "without --arrivals trace"),
+            "max_overrun_ms" if self.max_overrun_ms == 0 => (true, "at 0"),
+            "max_overrun_ms" => {
+                (!self.is_bounded(), "without a fixed rate, or with faults, delays or replies")
+            }
             "transaction_records" => (self.transaction_records == 0, "at 0"),
             "transaction_duration_ms" => (self.transaction_duration_ms == 0, "at 0"),
             "reply_timeout_s" => (!self.has_application(), "without --reply-topic"),

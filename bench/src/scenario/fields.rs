@@ -28,6 +28,20 @@ pub(super) const PRODUCER_FIELDS: [(&str, &str, &str); 5] = [
     ("max.in.flight.requests.per.connection", "max.in.flight", "max_in_flight"),
 ];
 
+/// The fields and settings that change what a client is promised, and not only how fast.
+const OF_GUARANTEES: [&str; 10] = [
+    "acks",
+    "durability",
+    "replication_factor",
+    "flush.messages",
+    "flush.ms",
+    "flush.bytes",
+    "write.caching",
+    "min.insync.replicas",
+    "unclean.leader.election.enable",
+    "enable.idempotence",
+];
+
 /// A load, in every detail. The flags override the scenario's own.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, Args)]
 #[serde(default, deny_unknown_fields)]
@@ -81,6 +95,11 @@ pub struct Scenario {
     #[arg(long = "preheat-limit", value_name = "SECONDS", value_parser = quantity::seconds)]
     #[serde(deserialize_with = "quantity::field::seconds")]
     pub preheat_limit_s: u64,
+    /// Give up a load at a fixed rate whose records are not all delivered this many ms after its
+    /// end; a sweep then reports that its target fell behind, and goes on; 0 waits for all records
+    #[arg(long, value_name = "MS", value_parser = quantity::milliseconds)]
+    #[serde(deserialize_with = "quantity::field::milliseconds")]
+    pub max_overrun_ms: u64,
     /// Number of measurements per target; several targets run in rotating order
     #[arg(long, value_name = "N")]
     pub repetitions: u32,
@@ -302,6 +321,7 @@ const DEFAULTS: Scenario = Scenario {
     duration_s: 30,
     warmup_s: 5,
     preheat_limit_s: 120,
+    max_overrun_ms: 0,
     repetitions: 1,
     record_size_bytes: 1_024,
     keys: 0,
@@ -386,4 +406,10 @@ pub(super) fn field(name: &str) -> Option<String> {
 pub(crate) fn setting_name(typed: &str) -> String {
     let Some(key) = field(typed) else { return typed.to_owned() };
     PRODUCER_FIELDS.iter().find(|it| it.2 == key).map_or(key, |it| it.0.to_owned())
+}
+
+/// Whether what `--vary` calls `typed` is part of a guarantee.
+pub(crate) fn is_guarantee_setting(typed: &str) -> bool {
+    let name = setting_name(typed);
+    OF_GUARANTEES.contains(&name.rsplit(':').next().unwrap_or_default())
 }

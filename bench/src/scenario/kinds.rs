@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::{
-    choices::{Assignment, BatchAs, Driver},
+    choices::{Assignment, BatchAs, Driver, Mode},
     delay::END_S,
     fields::Scenario,
 };
@@ -19,6 +19,23 @@ impl Scenario {
     /// When the measurement begins, since the start of the load.
     pub(crate) fn warmup(&self) -> Duration {
         Duration::from_secs(self.warmup_s)
+    }
+
+    /// Whether the load is given up if it overruns. Only an undisturbed schedule has a time by
+    /// which all records are due at the consumers.
+    #[must_use]
+    pub fn is_bounded(&self) -> bool {
+        self.max_overrun_ms > 0
+            && self.mode == Mode::Paced
+            && self.faults.is_empty()
+            && self.consumer_delay_s == 0
+            && !self.has_application()
+    }
+
+    /// Whether it is to be given up at this time since its start.
+    pub(crate) fn is_overrun(&self, at: Duration) -> bool {
+        let allowed = Duration::from_millis(self.max_overrun_ms.saturating_add(self.linger_ms));
+        self.is_bounded() && at >= self.end().saturating_add(allowed)
     }
 
     /// Whether the values come from a file, a topic, a template or a schema.

@@ -13,6 +13,7 @@ const SCENARIOS: &[(&str, &str)] = &[
     ("many-connections", include_str!("../../scenarios/many-connections.toml")),
     ("batching-sweep", include_str!("../../scenarios/batching-sweep.toml")),
     ("acks-sweep", include_str!("../../scenarios/acks-sweep.toml")),
+    ("fair", include_str!("../../scenarios/fair.toml")),
     ("failover", include_str!("../../scenarios/failover.toml")),
     ("production-day", include_str!("../../scenarios/production-day.toml")),
     ("transactions", include_str!("../../scenarios/transactions.toml")),

@@ -16,7 +16,7 @@ use toml::{Table, Value};
 
 use super::{
     choices::Design,
-    fields::{PRODUCER_FIELDS, Scenario, field},
+    fields::{PRODUCER_FIELDS, Scenario, field, is_guarantee_setting, setting_name},
     file::plain_cause,
     named_loads::{LOAD, NamedLoads},
     settle::remove,
@@ -48,6 +48,7 @@ impl Scenario {
         let rows = match self.design {
             Design::Grid if count <= POINTS_MAX => grid(&sizes),
             Design::Pairwise if count <= CANDIDATES_MAX => pairwise(grid(&sizes)),
+            Design::Star if count <= CANDIDATES_MAX => star(grid(&sizes), &factors),
             _ => {
                 return Err(ClientError::invalid(format!(
                     "--vary yields {count} combinations, which is too many; use fewer values"
@@ -275,6 +276,17 @@ fn grid(sizes: &[usize]) -> Vec<Vec<usize>> {
     sizes.iter().fold(vec![Vec::new()], |rows, size| {
         rows.iter().flat_map(|row| (0..*size).map(move |at| [row, &[at][..]].concat())).collect()
     })
+}
+
+/// The rows in which at most one factor that is no part of a guarantee leaves its first value.
+fn star(mut grid: Vec<Vec<usize>>, factors: &[Factor<'_>]) -> Vec<Vec<usize>> {
+    grid.retain(|row| {
+        let changed = || factors.iter().zip(row).filter(|it| *it.1 > 0).map(|it| it.0.name);
+        let changes = |name: &str| changed().any(|it| setting_name(it) == name);
+        changed().filter(|it| !is_guarantee_setting(it)).count() <= 1
+            && !(changes("rate") && changes("acks"))
+    });
+    grid
 }
 
 /// Again and again the row with the most pairs that none before it had, as AETG does (Cohen and

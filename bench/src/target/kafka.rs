@@ -150,6 +150,15 @@ fn broker_settings(given: Settings<'_>) -> Vec<(String, String)> {
     settings.map(|(name, it)| ((*name).into(), escaped(it))).collect()
 }
 
+fn with_advice(error: &io::Error) -> io::Error {
+    io::Error::other(format!(
+        "{}. Kafka needs Java 17 or later, and Maven for its download; on Debian or Ubuntu, run \
+         `apt-get install default-jre-headless maven`. Without Maven or a network, set \
+         MILLRACE_KAFKA_LIB to the folder `libs` of a Kafka release",
+        error.to_string().trim_end()
+    ))
+}
+
 /// Formats `folder` for one of `nodes` nodes on this host.
 pub(super) fn command(
     (port, nodes): (u16, usize),
@@ -157,9 +166,15 @@ pub(super) fn command(
     given: Settings<'_>,
 ) -> io::Result<Command> {
     let settings = broker_settings(given);
-    let installation = Installation::fetch_version(version(given))?;
+    let installation =
+        Installation::fetch_version(version(given)).map_err(|it| with_advice(&it))?;
     let node = Node { port, advertised_port: port, controller_port: port + 1, settings: &settings };
-    installation.format(folder, &node, &[])?;
+    installation.format(folder, &node, &[]).map_err(|error| {
+        // Java is missing or too old, or the folder of jars has no Kafka.
+        let is_setup =
+            error.kind() == io::ErrorKind::NotFound || error.to_string().contains("main class");
+        if is_setup { with_advice(&error) } else { error }
+    })?;
     let targets = last(given, TARGETS).and_then(|it| it.parse().ok()).unwrap_or(1_u64).max(1);
     let heap_mib = default_heap_mib(host::memory_bytes().unwrap_or(0), nodes as u64 * targets);
     let heap = format!("-Xms{heap_mib}m -Xmx{heap_mib}m");

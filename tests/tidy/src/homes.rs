@@ -166,7 +166,7 @@ const HOMES: &[(&str, &[&str])] = &[
     ),
     ("csv", &["bench/src/csv_rows.rs", "bench/src/report/"]),
     ("signal_hook", &["tools/src/signal.rs"]),
-    ("indicatif", &["tools/src/cluster/"]),
+    ("indicatif", &["tools/src/bench/run/progress.rs", "tools/src/cluster/"]),
     (
         "nix",
         &[

@@ -48,6 +48,8 @@ const DEFAULT_REPORTING_INTERVAL: Duration = Duration::from_secs(5);
 pub(crate) enum Bench {
     /// Run a benchmark scenario and write a report
     Run(Box<run::Limited>),
+    /// Compare Millrace and Kafka, or your clusters, at equal guarantees in under 15 minutes
+    Fair(Box<run::Fair>),
     /// Find the producer settings that keep a latency limit at a rate, for each acks
     Tune(Box<run::Tune>),
     /// Run a scenario with several parameter values and show what each one does
@@ -126,6 +128,7 @@ impl Bench {
         let _as_before = millrace_engine::io::probe::descriptors(0);
         match self {
             Self::Run(run) => run.run(),
+            Self::Fair(fair) => fair.run(),
             Self::Tune(tune) => tune.run(),
             Self::RoundTrip(trips) => trips.run(),
             Self::Sweep(run) => run.sweep(),

@@ -1,22 +1,24 @@
-//! `millrace bench run`, `sweep`, `tune`, `knee` and `replay`: loads on one or several targets, and
-//! files of what was found.
+//! `millrace bench run`, `fair`, `sweep`, `tune`, `knee` and `replay`: loads on one or several
+//! targets, and files of what was found.
 
 mod application;
+mod fair;
 mod interruption;
+mod progress;
 mod replay;
 
 use std::{
-    cell::Cell,
     fs,
     io::{self, IsTerminal, Write},
     os::unix::process::CommandExt,
     path::{Path, PathBuf},
     process::Command,
-    time::{Duration, Instant},
+    time::Duration,
 };
 
 use application::Endpoints;
 use clap::{Args, ValueEnum};
+pub(crate) use fair::Fair;
 use interruption::Interruption;
 use millrace_bench::{
     cleanup::Cleaner,
@@ -33,6 +35,7 @@ use millrace_bench::{
 };
 use millrace_engine::{notice, text::escape_controls};
 use millrace_net::client::security::SecuritySettings;
+use progress::ProgressDisplay;
 pub(crate) use replay::Replay;
 
 use super::{
@@ -42,9 +45,6 @@ use crate::{
     failure::{Failure, Outcome},
     output::Output,
 };
-
-/// The time between two progress lines without a terminal.
-const LOG_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The name of `tune`'s default target, whatever its number of nodes. Scripts depend on it, because
 /// it is part of the names of the saved files.
@@ -145,6 +145,9 @@ struct Setup {
     /// Whether the first target is called [`DEFAULT_NAME`].
     #[arg(skip)]
     has_default_name: bool,
+    /// After this time, a sweep in rounds begins no load.
+    #[arg(skip)]
+    time_limit: Option<Duration>,
     /// Process ID of a local broker, to measure its CPU time and memory [default: the process that
     /// listens on the broker's port]
     #[arg(long, value_name = "PID", conflicts_with = "targets")]
@@ -153,7 +156,8 @@ struct Setup {
     #[arg(long, value_name = "FILE")]
     broker_binary: Option<PathBuf>,
     /// Also measure a bare writer that fsyncs the same bytes on the same schedule, in this
-    /// directory on the broker's disk; the report shows its latency as the floor
+    /// directory on the broker's disk; the report shows its latency as the floor; in a sweep, of the
+    /// first point
     #[arg(long, value_name = "DIR", conflicts_with = "workers")]
     fsync_floor: Option<PathBuf>,
     /// Whether the brokers that are started and the clients get separate CPUs
@@ -461,22 +465,16 @@ impl Setup {
             DEFAULT_NAME.clone_into(&mut targets[0].name);
         }
         self.broker_pid.into_iter().for_each(|pid| targets[0].choose_process(pid));
-        let logged = Cell::new(Instant::now());
+        show("");
+        let display = ProgressDisplay::new();
         let on_progress = |progress: &Progress<'_>| {
-            if !io::stderr().is_terminal()
-                && progress.is_under_way()
-                && logged.get().elapsed() >= LOG_INTERVAL
-            {
-                logged.set(Instant::now());
-                notice!("{}", escape_controls(&progress.to_string()));
-            }
-            show(&progress.to_string());
+            display.show(progress);
             go_on()
         };
         let runner = Runner::new(&self.lineup, &self.secret.read()?, &targets, &on_progress)?;
         let runner = runner.with_fsync_floor(floor).with_samples(samples).with_cleaner(cleaner()?);
         let runner = runner.with_live_figures(live).with_hosts(&hosts).with_campaign(campaign);
-        let found = purpose.pursue(runner, scenario);
+        let found = purpose.pursue(runner.with_time_limit(self.time_limit), scenario);
         if let Err(error) = targets.iter().try_for_each(|it| it.save_logs(&self.out)) {
             notice!("millrace: cannot save the brokers' logs: {error}");
         }

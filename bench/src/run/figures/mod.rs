@@ -5,6 +5,6 @@ pub(super) mod capacity;
 mod events;
 mod faults;
 pub(super) mod findings;
-mod note;
+pub(super) mod note;
 pub(super) mod summary;
 pub(super) mod verdict;

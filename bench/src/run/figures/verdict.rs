@@ -95,6 +95,12 @@ pub(crate) fn broken(load: &Measurement, fate: &DeliveryCheck) -> Option<String>
     if let Some(error) = load.read.iter().find_map(|read| read.failure.as_ref()) {
         return Some(format!("a consumer failed: {error}"));
     }
+    if let Some(records_per_s) = load.given_up {
+        return Some(format!(
+            "the requested rate was not sustained: {records_per_s:.0} records/s got through, and \
+             the load was given up with a backlog"
+        ));
+    }
     if fate.delivery.lost > 0 {
         return Some(format!(
             "{} acknowledged records never reached a consumer and count as lost",

@@ -90,14 +90,14 @@ struct Turn {
 }
 
 impl FloorWriter {
-    /// Writes the file for `scenario` in `directory`, which is created if it is missing.
+    /// Writes the file for the first point of `scenario` in `directory`, which is created if it is missing.
     ///
     /// # Errors
     /// If the scenario has no single schedule, or the file cannot be written.
     pub fn create(directory: &Path, scenario: &Scenario) -> Result<Self> {
+        let scenario = &scenario.points()?.swap_remove(0).1;
         first_broken(&[
             (scenario.mode == Mode::Paced, "--fsync-floor needs a schedule; use --mode paced"),
-            (scenario.vary.is_empty(), "--fsync-floor needs a single load, not a sweep"),
             (!scenario.has_backlog(), "--fsync-floor measures writes, not the read of a backlog"),
         ])?;
         let failed = |error| failure(directory, &error);

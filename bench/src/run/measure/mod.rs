@@ -198,7 +198,7 @@ fn conclude(
     if job.scenario.faults.is_empty() {
         load.brokers_left = admin.describe_cluster().ok().map(|it| it.brokers.len());
     }
-    if load.is_whole() && !job.scenario.has_application() {
+    if load.is_whole() && load.given_up.is_none() && !job.scenario.has_application() {
         load.batches = BatchSample::read(admin, job, security).unwrap_or_default();
         load.committed = groups::committed(admin, job);
     }
@@ -350,6 +350,8 @@ fn gather(
             }
         }
     }
+    // Producers that are given up on report that they were cancelled.
+    seen.handed.refused = seen.handed.refused.filter(|_| seen.given_up.is_none());
     Ok(seen)
 }
 
@@ -381,6 +383,17 @@ fn await_application(
     Ok(())
 }
 
+/// The rate that got through, if the load is to be given up. Consumers that have got nothing since
+/// they had `delivered` records are waited for, because they may lack records that are lost.
+fn overrun(job: &Job, seen: &Measurement, now: &Status, delivered: u64) -> Option<f64> {
+    let at = seen.clock?.now();
+    let readers = if job.scenario.consumers > 0 { job.subscriptions() as u64 } else { 0 };
+    let is_reading = now.delivered > delivered && now.delivered < now.acknowledged * readers;
+    let through = now.delivered.checked_div(readers).unwrap_or(now.acknowledged);
+    (job.scenario.is_overrun(at) && seen.cut_at.is_none() && (now.is_producing || is_reading))
+        .then(|| through as f64 / at.as_secs_f64())
+}
+
 /// Waits until each subscription has got all that was acknowledged, or they get no more. After a
 /// signal it waits only briefly, and notes that in `seen`.
 fn await_readers(
@@ -396,9 +409,14 @@ fn await_readers(
         limit += REPLICATION_TIMEOUT;
     }
     let (began, before) = (Instant::now(), status(client_sets)?.delivered);
-    let (mut last, mut since, mut deadline) = (0, began, None);
+    let (mut last, mut since, mut deadline) = (before, began, None);
     loop {
-        let Status { acknowledged, delivered, is_reading, .. } = status(client_sets)?;
+        let now = status(client_sets)?;
+        if let Some(records_per_s) = overrun(job, seen, &now, last) {
+            (seen.given_up, seen.is_unchecked) = (Some(records_per_s), true);
+            return client_sets.iter_mut().try_for_each(|client_set| client_set.stop());
+        }
+        let Status { acknowledged, delivered, is_reading, .. } = now;
         if delivered >= acknowledged * job.subscriptions() as u64 || !is_reading {
             break;
         }

@@ -84,7 +84,7 @@ pub(crate) fn watch(
         clock.sleep_until(second.min(scenario.end().max(clock.now()) + POLL_INTERVAL));
         let (status, now) = (status(client_sets)?, clock.now());
         let may_end = now >= scenario.end() || scenario.is_shaped();
-        let is_over = !status.is_producing && may_end;
+        let is_over = !status.is_producing && may_end || scenario.is_overrun(now);
         if !has_last_sample && (now >= second || is_over) {
             samples.push(sample(now, status.usage));
         }

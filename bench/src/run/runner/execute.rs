@@ -12,7 +12,7 @@ use millrace_client::{
 };
 
 use super::{
-    Runner, order, preheat,
+    DISK_WAIT_MAX, Runner, order, preheat,
     sustain::{self, Measured},
 };
 use crate::{
@@ -40,16 +40,19 @@ impl Runner<'_> {
     /// is an error only if nothing was measured.
     pub fn execute(&mut self, scenario: &Scenario) -> Result<Recorded> {
         let points = scenario.points()?;
+        if points.iter().all(|it| it.1.is_bounded()) {
+            return self.execute_in_rounds(scenario, &points);
+        }
         let each: Duration = points.iter().map(|(_, it)| it.end() * it.repetitions).sum();
         let is_known = points.iter().all(|(_, it)| it.mode != Mode::Sustainable);
-        let planned = is_known.then(|| (0..self.turns()).map(|_| each).sum());
+        let floor = self.floor.iter().map(|_| points[0].1.end() * points[0].1.repetitions);
+        let planned = is_known.then(|| self.targets.iter().map(|_| each).chain(floor).sum());
         let mut found = self.begin(scenario, planned)?;
         for (number, (settings, point)) in points.iter().enumerate() {
-            // Not in turn: that would go in step with a field that varies.
             let mut measured = Vec::new();
             let outcome = self
                 .preheat_if_shaped(&points[number])
-                .and_then(|()| self.repeat(point, number.count_ones() as usize, &mut measured));
+                .and_then(|()| self.repeat(point, number, &mut measured));
             for it in measured {
                 found.add(it.result.at_point(settings), &it.scenario, &it.loads);
             }
@@ -70,7 +73,7 @@ impl Runner<'_> {
             }
             break;
         }
-        found.result.fsync_floor = self.floor.as_ref().map(|floor| floor.result(scenario));
+        found.result.fsync_floor = self.floor.as_ref().map(|floor| floor.result(&points[0].1));
         Ok(self.end(found, scenario))
     }
 
@@ -82,12 +85,12 @@ impl Runner<'_> {
         });
     }
 
-    /// Adds the loads of each target to `measured`, also those before an error. The target at
-    /// `first`, counted in a circle, begins.
+    /// Adds the loads of each target to `measured`, also those before an error. The fsync floor
+    /// has a turn at the point whose `number` is 0.
     fn repeat(
         &mut self,
         scenario: &Scenario,
-        first: usize,
+        number: usize,
         measured: &mut Vec<Measured>,
     ) -> Result<()> {
         let targets = self.targets;
@@ -100,8 +103,10 @@ impl Runner<'_> {
             return Ok(());
         }
         let mut loads: Vec<Vec<Measurement>> = self.targets.iter().map(|_| Vec::new()).collect();
-        let outcome = order(self.turns(), scenario.repetitions).into_iter().try_for_each(|index| {
-            let at = (first + index) % self.turns();
+        let turns = targets.len() + usize::from(self.floor.is_some() && number == 0);
+        let outcome = order(turns, scenario.repetitions).into_iter().try_for_each(|index| {
+            // Not in turn: that would go in step with a field that varies.
+            let at = (number.count_ones() as usize + index) % turns;
             match loads.get_mut(at) {
                 Some(loads) => self.measure(scenario, at).map(|load| loads.push(load)),
                 None => self.measure_floor(scenario),
@@ -131,6 +136,9 @@ impl Runner<'_> {
         }
         self.disks =
             Disks::of(self.targets, scenario, self.floor.as_ref().map(FloorWriter::directory))?;
+        if scenario.is_bounded() {
+            self.disks.shorten(DISK_WAIT_MAX);
+        }
         let mut host = self.host_facts()?;
         self.place_clients(&mut host)?;
         self.preheat(scenario.points()?)?;

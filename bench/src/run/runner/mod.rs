@@ -5,6 +5,7 @@
 mod execute;
 pub(super) mod knee;
 pub(super) mod preheat;
+pub(super) mod rounds;
 mod search;
 mod sustain;
 pub(super) mod tune;
@@ -41,8 +42,8 @@ use crate::{
     units,
 };
 
-/// Letters of the bar that shows how far a load is.
-const BAR: u32 = 12;
+/// The longest wait for the disk before each of many short loads.
+const DISK_WAIT_MAX: Duration = Duration::from_secs(2);
 
 /// How far a run is; displayed, one line for a terminal.
 #[derive(Clone, Debug)]
@@ -62,15 +63,21 @@ impl Progress<'_> {
     pub fn is_under_way(&self) -> bool {
         !self.at.is_zero()
     }
+
+    /// The time that has passed and the time that is left: of the run, which began `elapsed` ago,
+    /// or of this load if the length of the run is unknown.
+    #[must_use]
+    pub fn done_and_left(&self, elapsed: Duration) -> (Duration, Duration) {
+        let left = self.end.saturating_sub(self.at);
+        self.later.map_or((self.at, left), |later| (elapsed, left + later))
+    }
 }
 
 impl fmt::Display for Progress<'_> {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let letter = |step| if self.end * step <= self.at * BAR { '#' } else { '.' };
-        let bar: String = (1..=BAR).map(letter).collect();
-        let left_s = (self.end.saturating_sub(self.at) + self.later.unwrap_or_default()).as_secs();
+        let left_s = self.done_and_left(Duration::ZERO).1.as_secs();
         let rate = units::whole(self.records_per_s as f64);
-        write!(out, "{:.18} [{bar}] {rate} records/s, ", self.target)?;
+        write!(out, "{:.18}: {rate} records/s, ", self.target)?;
         let of = if self.later.is_some() { "" } else { " in this step" };
         write!(out, "{}:{:02} left{of}", left_s / 60, left_s % 60)
     }
@@ -89,6 +96,9 @@ pub struct Runner<'r> {
     on_progress: ProgressCallback<'r>,
     /// Length of the loads that have not begun, where it is known.
     planned: Option<Duration>,
+    /// What the plan allows for each load beyond its length.
+    overhead: Duration,
+    time_limit: Option<Duration>,
     disks: Disks,
     preheats: Vec<Preheat>,
     floor: Option<FloorWriter>,
@@ -130,6 +140,8 @@ impl<'r> Runner<'r> {
             leader: None,
             on_progress,
             planned: None,
+            overhead: Duration::ZERO,
+            time_limit: None,
             disks,
             preheats: Vec::new(),
             floor: None,
@@ -198,11 +210,6 @@ impl<'r> Runner<'r> {
         hosts.find_map(|it| it.loss()).or_else(|| self.leader.as_ref()?.loss())
     }
 
-    /// The turns of one repetition: one for each target, then the floor's.
-    fn turns(&self) -> usize {
-        self.targets.len() + usize::from(self.floor.is_some())
-    }
-
     /// Whether the target `at` would create a topic with `count` replicas.
     fn accepts_replicas(&self, load: &Scenario, at: usize, count: i16) -> Result<bool> {
         let servers = &self.targets[at].servers;
@@ -231,7 +238,7 @@ impl<'r> Runner<'r> {
         let (name, samples) = (&self.targets[at].name, self.samples.values(scenario, "")?);
         let slot = self.campaign.as_mut().map(|it| it.next(name, scenario, samples));
         if let Some(load) = slot.as_ref().and_then(|it| self.campaign.as_mut()?.restore(it)) {
-            self.planned = self.planned.map(|planned| planned.saturating_sub(scenario.end()));
+            self.take_off_plan(scenario);
             self.is_complete = true;
             return Ok(load);
         }
@@ -309,6 +316,10 @@ impl<'r> Runner<'r> {
         floor.measure(load, &mut self.client_sets, &self.targets[0].cpus, disk_was_idle, &mut told)
     }
 
+    fn take_off_plan(&mut self, scenario: &Scenario) {
+        self.planned = self.planned.map(|it| it.saturating_sub(scenario.end() + self.overhead));
+    }
+
     /// Takes a load off the plan, and returns what reports its progress.
     fn begin_turn(
         &mut self,
@@ -316,7 +327,7 @@ impl<'r> Runner<'r> {
         scenario: &Scenario,
     ) -> impl Fn(Duration, u64) -> bool + use<'r> {
         let (end, on_progress) = (scenario.end(), self.on_progress);
-        self.planned = self.planned.map(|planned| planned.saturating_sub(end));
+        self.take_off_plan(scenario);
         let later = self.planned;
         move |at, records_per_s| on_progress(&Progress { target, at, end, later, records_per_s })
     }

@@ -59,7 +59,10 @@ impl Runner<'_> {
             1 => (0, first.preheat_limit_s),
             _ => (target.preheat_s.min(first.preheat_limit_s / 2), first.preheat_limit_s),
         };
-        let (mut turns, mut duration_s) = ((0..points.len()).cycle(), 0);
+        // If there are more points than steps, these are spread over all of them.
+        let count = usize::try_from(least_s.div_ceil(STEP_S)).unwrap_or(1).clamp(1, points.len());
+        let mut turns = (0..count).map(|it| it * points.len() / count).cycle();
+        let mut duration_s = 0;
         let mut cpu_us: Vec<f64> = Vec::new();
         // At a fixed rate, full CPUs give a flat time per record, however cold the JVM is.
         let (is_paced, mut judged_from) = (calm(first).mode == Mode::Paced, 0_usize);

@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, time::Duration};
 
 use millrace_client::error::{ClientError, Result};
 
-use super::Runner;
+use super::{DISK_WAIT_MAX, Runner};
 use crate::{
     advice::{
         self, Search, Trial,
@@ -24,9 +24,6 @@ use crate::{
     scenario::{BatchAs, Driver, Mode, Scenario},
     settings::first_broken,
 };
-
-/// The longest wait for the disk before each of the many short loads.
-const DISK_WAIT_MAX: Duration = Duration::from_secs(2);
 
 /// About how long it takes to set up and to check one load.
 const OVERHEAD: Duration = Duration::from_millis(600);
@@ -419,7 +416,7 @@ fn judged(
 
 /// The latency of each second of `load`, including the warm-up. With `acks=0` a backlog can also
 /// wait behind the producer's socket, so the time from there to the consumers is added.
-fn trend(scenario: &Scenario, load: &Measurement) -> Trend {
+pub(super) fn trend(scenario: &Scenario, load: &Measurement) -> Trend {
     let mut transits: BTreeMap<u64, Vec<Duration>> = BTreeMap::new();
     for read in load.read.iter().filter(|_| scenario.acks == "0") {
         for (sent, delivered) in load.acks.moments.pairs(&read.moments, &[]) {

@@ -165,6 +165,7 @@ fn repetition(scenario: &Scenario, load: &Measurement) -> Repetition {
         ack_p50_us: ack.beyond_us(2),
         ack_p99_us: ack.beyond_us(100),
         ack_p99_9_us: ack.beyond_us(1_000),
+        end_to_end_p50_us: end_to_end(alone).and_then(|latency| latency.beyond_us(2)),
         end_to_end_p99_us: end_to_end(alone).and_then(|latency| latency.beyond_us(100)),
         broker_cpu_us_per_record: cpu_us(alone, scenario, |spent| spent.broker_cpu),
         valid: Some(verdict::invalid(load, &verdict::fate(load), scenario).is_none()),
