@@ -5,6 +5,7 @@
 //! the stack or run for long, so a broker runs it only in a child process: see [`serve`].
 
 mod avro;
+mod fields;
 mod invention;
 mod json_schema;
 mod json_text;

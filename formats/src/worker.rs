@@ -54,6 +54,7 @@ fn run(job: &Job, codecs: &mut Vec<(Source, Codec)>) -> Result<Value> {
             Ok(json!({ "problems": reader.problems_reading(writer)? }))
         }
         ("serialize", [schema]) => Ok(json!({ "text": protobuf::serialize(schema)? })),
+        ("fields", [schema]) => Ok(json!({ "words": crate::fields::of(schema)? })),
         ("decode", [schema]) => {
             let record = BASE64_STANDARD.decode(&job.data).map_err(|error| error.to_string())?;
             let at = match codecs.iter().position(|it| it.0 == *schema) {

@@ -80,7 +80,8 @@ impl Registry {
         let request = if body.is_null() { request } else { request.with_body(body.to_string()) };
         let response = request.send().ok().filter(|it| ![429, 503].contains(&it.status_code))?;
         let status = response.status_code.to_string().parse().expect("a status");
-        Some((status, serde_json::from_slice(response.as_bytes()).expect("JSON")))
+        let body = if status == 204 { b"null" } else { response.as_bytes() };
+        Some((status, serde_json::from_slice(body).expect("JSON")))
     }
 
     /// The status and the body, once the registry is available.

@@ -47,6 +47,9 @@ pub(crate) const REGISTRY_SCHEMA_ROWS: usize = 1_000;
 /// The body of a request. A schema may be longer in it than it is stored.
 pub(crate) const REGISTRY_BODY_BYTES: usize = 4 << 20;
 
+/// The most JSON values in a request's body, in which a schema's text counts as one.
+pub(crate) const REGISTRY_BODY_VALUES: usize = 20_000;
+
 /// The line and the headers of a request.
 pub(crate) const REGISTRY_HEAD_BYTES: usize = 32 << 10;
 

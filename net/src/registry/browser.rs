@@ -16,6 +16,7 @@ use super::{
     jobs::{Document, Job, Task},
     service::Service,
     store::{Store, Versions},
+    subject::context_of,
 };
 use crate::{
     client::registry::{Frame, SchemaId},
@@ -128,17 +129,20 @@ impl Browser {
 pub(crate) struct Decoder {
     browser: Browser,
     caller: Caller,
-    documents: HashMap<SchemaId, Result<(i32, Document)>>,
+    documents: HashMap<(String, SchemaId), Result<(i32, Document)>>,
     is_fresh: bool,
 }
 
 impl Decoder {
     /// The ID of the record's schema, and the record as JSON. The error is a line for the user.
+    /// `subject` says in which context the ID is.
     pub(crate) fn decode(
         &mut self,
+        subject: &str,
         frame: &Frame<'_>,
     ) -> std::result::Result<(i32, String), String> {
-        let (id, document) = self.document(frame.id).map_err(|it| it.message().to_owned())?;
+        let (id, document) =
+            self.document(subject, frame.id).map_err(|it| it.message().to_owned())?;
         let data = BASE64_STANDARD.encode(frame.data());
         let job = Job { data, ..Job::new(Task::Decode, &[&document]) };
         let service = self.browser.service.clone();
@@ -151,25 +155,32 @@ impl Decoder {
         }
     }
 
-    fn document(&mut self, wanted: SchemaId) -> Result<(i32, Document)> {
-        if let Some(known) = self.documents.get(&wanted) {
+    fn document(&mut self, subject: &str, wanted: SchemaId) -> Result<(i32, Document)> {
+        let key = (subject.to_owned(), wanted);
+        if let Some(known) = self.documents.get(&key) {
             return known.clone();
         }
-        let mut found = self.resolve(wanted);
+        let mut found = self.resolve(subject, wanted);
         if found.is_err() && !std::mem::replace(&mut self.is_fresh, true) {
             self.browser.refresh();
-            found = self.resolve(wanted);
+            found = self.resolve(subject, wanted);
         }
         found.as_ref().err().into_iter().for_each(|error| self.caller.audit(error));
-        self.documents.entry(wanted).or_insert(found).clone()
+        self.documents.entry(key).or_insert(found).clone()
     }
 
-    fn resolve(&self, wanted: SchemaId) -> Result<(i32, Document)> {
+    fn resolve(&self, subject: &str, wanted: SchemaId) -> Result<(i32, Document)> {
         self.browser.view(|store| {
             let found = match wanted {
-                SchemaId::Number(id) => store.registered("", id).map(|it| (id, it)),
+                SchemaId::Number(id) => {
+                    let subject = store.aliased(subject).unwrap_or_else(|| subject.to_owned());
+                    let holder = store.holder_of(&subject, id).map_or(&*subject, |it| it.0);
+                    store.registered(context_of(holder), id).map(|it| (id, it))
+                }
                 SchemaId::Guid(guid) => {
-                    store.ids().find(|it| it.2.schema.guid() == guid).map(|it| (it.1, it.2))
+                    let mut ids = store.ids_of_guid(guid);
+                    ids.sort_by_key(|it| self.caller.require_id(store, it.1, it.2).is_err());
+                    ids.first().map(|it| (it.1, it.2))
                 }
             };
             let unknown =

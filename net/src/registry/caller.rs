@@ -10,6 +10,7 @@ use millrace_engine::{
 use super::{
     error::{Error, Result},
     store::{Place, Registered, Store},
+    subject::name_of,
 };
 use crate::security::{ANONYMOUS, audit};
 
@@ -30,6 +31,10 @@ impl Caller {
     fn allows(&self, operation: Operation, resource: Resource<'_>) -> bool {
         let access = self.image.as_ref().map(|it| it.access(&self.user, self.address));
         access.is_none_or(|it| it.allows(operation, resource))
+    }
+
+    pub(super) fn cluster_id(&self) -> &str {
+        self.image.as_ref().map_or("", |it| it.cluster_id())
     }
 
     pub(super) fn sees(&self, subject: &str) -> bool {
@@ -89,7 +94,9 @@ impl Caller {
 }
 
 /// `T-key` and `T-value` count as the topic `T`, and any other subject as a topic of its own name.
+/// The context does not count, so that no context gives access which the topic's ACLs deny.
 fn topic_of(subject: &str) -> Resource<'_> {
+    let subject = name_of(subject);
     let topic = subject.strip_suffix("-key").or_else(|| subject.strip_suffix("-value"));
     ResourceType::Topic.named(topic.unwrap_or(subject))
 }

@@ -23,6 +23,8 @@ pub(super) const NOT_PERMITTED: u32 = 42205;
 pub(super) const IS_REFERENCED: u32 = 42206;
 pub(super) const INVALID_SUBJECT: u32 = 42208;
 pub(super) const SCHEMA_TOO_LARGE: u32 = 42209;
+pub(super) const INVALID_RULES: u32 = 42210;
+pub(super) const CONTEXT_NOT_EMPTY: u32 = 42211;
 const DENIED: u32 = 40301;
 const UNAVAILABLE: u32 = 50301;
 
@@ -73,6 +75,11 @@ impl Error {
     /// The same refusal, which is only given after a look at the whole topic.
     pub(super) fn unless_stale(self) -> Self {
         Self { may_be_stale: true, ..self }
+    }
+
+    /// A missing reference does not count, because another look at the topic may find it.
+    pub(super) fn is_invalid_schema(&self) -> bool {
+        self.code == INVALID_SCHEMA && !self.may_be_stale
     }
 
     pub(super) fn may_be_stale(&self) -> bool {

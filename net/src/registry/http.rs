@@ -213,6 +213,7 @@ impl Site {
             self.answer(&caller, &request).await
         };
         let (status, bytes) = match answering.await {
+            Ok(held) if held.bytes.is_empty() => (204, Bytes::new()),
             Ok(held) => (200, Bytes::from_owner(held)),
             Err(error) => {
                 // A connection that closes with unread bytes is reset, which loses the response.

@@ -120,12 +120,16 @@ pub(super) enum Task {
     Identify,
     /// The same for a stored schema, which itself keeps the result.
     Recognize,
+    /// Gives the text that Confluent's registry stores if it is asked to normalize.
+    Normalize,
     /// Checks a new schema strictly.
     Validate,
     /// Lists why the first schema cannot read what the second has written.
     Compare,
-    /// Gives a Protobuf descriptor in Base64.
-    Serialize,
+    /// Gives the text in another form, such as a Protobuf descriptor in Base64.
+    Format,
+    /// Gives the names of the top-level fields, as its words.
+    Fields,
     /// Gives a record as JSON.
     Decode,
 }
@@ -136,7 +140,9 @@ impl Task {
             Self::Identify | Self::Recognize => "identify",
             Self::Validate => "validate",
             Self::Compare => "compare",
-            Self::Serialize => "serialize",
+            Self::Normalize => "normalize",
+            Self::Format => "format",
+            Self::Fields => "fields",
             Self::Decode => "decode",
         }
     }
@@ -146,7 +152,7 @@ impl Task {
 pub(super) struct Job {
     pub(super) task: Task,
     pub(super) documents: Vec<Document>,
-    /// The record to decode, in Base64.
+    /// The record to decode in Base64, the name of a form, or switches.
     pub(super) data: String,
 }
 
@@ -154,6 +160,10 @@ impl Job {
     pub(super) fn new(task: Task, documents: &[&Document]) -> Self {
         let documents = documents.iter().map(|it| (*it).clone()).collect();
         Self { task, documents, data: String::new() }
+    }
+
+    pub(super) fn with_data(self, data: &str) -> Self {
+        Self { data: data.to_owned(), ..self }
     }
 
     /// Equal keys mean equal results.
@@ -244,7 +254,12 @@ impl Evidence {
 
     /// The result of a job about one schema, unless that schema is invalid.
     pub(super) fn of(&self, task: Task, document: &Document) -> Result<&Outcome, Stop> {
-        let outcome = self.all(vec![Job::new(task, &[document])])?[0];
+        self.of_job(Job::new(task, &[document]))
+    }
+
+    /// The same for a job with data.
+    pub(super) fn of_job(&self, job: Job) -> Result<&Outcome, Stop> {
+        let outcome = self.all(vec![job])?[0];
         match &outcome.error {
             Some(why) => Err(Error::new(INVALID_SCHEMA, format!("Invalid schema: {why}")).into()),
             None => Ok(outcome),

@@ -2,7 +2,8 @@
 //!
 //! | part | contents |
 //! |---|---|
-//! | `error`, `schema` | refusals with Confluent's codes, and one stored schema |
+//! | `error`, `subject` | refusals with Confluent's codes, and the names of subjects and contexts |
+//! | `contract`, `schema` | metadata and rules, and one stored schema |
 //! | `record`, `store` | the topic's records, and the state that replaying them gives |
 //! | `jobs`, `worker` | questions about a schema's text, and the process that answers them |
 //! | `caller`, `request`, `api` | permissions, and the decision about each request, without I/O |
@@ -15,6 +16,7 @@
 mod api;
 mod browser;
 mod caller;
+mod contract;
 mod error;
 mod http;
 mod jobs;
@@ -23,6 +25,7 @@ mod request;
 mod schema;
 mod service;
 mod store;
+mod subject;
 mod topic;
 mod worker;
 

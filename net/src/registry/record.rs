@@ -2,13 +2,12 @@
 
 use serde_json::{Map, Value};
 
-/// The subject whose `CONFIG` record saves the highest ID. No client sees it.
-pub(super) const IDS_SUBJECT: &str = "__millrace_ids";
+use super::subject::{GLOBAL, context_label, context_named, normalized};
 
 /// The fields of a value.
 pub(super) type Fields = Map<String, Value>;
 
-/// The two kinds of settings. Each is global or of one subject.
+/// The two kinds of settings. Each belongs to a scope: a subject or a context.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Setting {
     Config,
@@ -19,11 +18,13 @@ pub(super) enum Setting {
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Key {
     Schema(String, i32),
-    Setting(Setting, Option<String>),
+    Setting(Setting, String),
     /// Soft-deletes the versions of a subject up to the one in the value.
     DeleteSubject(String),
-    /// Drops the soft-deleted versions of a subject.
+    /// Drops the soft-deleted versions in a scope.
     ClearSubject(String),
+    /// Lists a context, also while it has no subjects.
+    Context(String),
     /// A `NOOP`, or the key of a feature that is not served.
     Other,
 }
@@ -32,13 +33,16 @@ impl Key {
     /// Also returns the offset at which Redpanda expected the record. `None` if it is malformed.
     pub(super) fn parse(bytes: &[u8]) -> Option<(Self, Option<i64>)> {
         let key: Fields = serde_json::from_slice(bytes).ok()?;
-        let subject = key.get("subject").and_then(Value::as_str).map(str::to_owned);
-        let parsed = match key.get("keytype")?.as_str()? {
-            "SCHEMA" => Self::Schema(subject?, number(&key, "version")?),
-            "CONFIG" => Self::Setting(Setting::Config, subject),
-            "MODE" => Self::Setting(Setting::Mode, subject),
-            "DELETE_SUBJECT" => Self::DeleteSubject(subject?),
-            "CLEAR_SUBJECT" => Self::ClearSubject(subject?),
+        let text = |name| key.get(name).and_then(Value::as_str);
+        // Confluent leaves out a subject that is empty.
+        let subject = text("subject").unwrap_or_default();
+        let parsed = match text("keytype")? {
+            "SCHEMA" => Self::Schema(subject.to_owned(), number(&key, "version")?),
+            "CONFIG" => Self::Setting(Setting::Config, normalized(subject)),
+            "MODE" => Self::Setting(Setting::Mode, normalized(subject)),
+            "DELETE_SUBJECT" => Self::DeleteSubject(subject.to_owned()),
+            "CLEAR_SUBJECT" => Self::ClearSubject(normalized(text("subject").unwrap_or(GLOBAL))),
+            "CONTEXT" => Self::Context(context_named(text("context")?)?),
             _ => Self::Other,
         };
         Some((parsed, key.get("seq").and_then(Value::as_i64)))
@@ -46,7 +50,8 @@ impl Key {
 
     /// Our spelling, which is Confluent's. Compaction compares bytes, so the order is fixed.
     pub(super) fn encode(&self) -> Vec<u8> {
-        let of_subject = |kind: &str, subject: Option<&str>| {
+        let of_subject = |kind: &str, subject: &str| {
+            let subject = Some(subject).filter(|it| !it.is_empty());
             format!(r#"{{"keytype":"{kind}","subject":{},"magic":0}}"#, Value::from(subject))
         };
         Vec::from(match self {
@@ -54,10 +59,14 @@ impl Key {
                 r#"{{"keytype":"SCHEMA","subject":{},"version":{version},"magic":1}}"#,
                 Value::from(&**subject)
             ),
-            Self::Setting(Setting::Config, subject) => of_subject("CONFIG", subject.as_deref()),
-            Self::Setting(Setting::Mode, subject) => of_subject("MODE", subject.as_deref()),
-            Self::DeleteSubject(subject) => of_subject("DELETE_SUBJECT", Some(subject)),
-            Self::ClearSubject(subject) => of_subject("CLEAR_SUBJECT", Some(subject)),
+            Self::Setting(Setting::Config, subject) => of_subject("CONFIG", subject),
+            Self::Setting(Setting::Mode, subject) => of_subject("MODE", subject),
+            Self::DeleteSubject(subject) => of_subject("DELETE_SUBJECT", subject),
+            Self::ClearSubject(subject) => of_subject("CLEAR_SUBJECT", subject),
+            Self::Context(context) => format!(
+                r#"{{"keytype":"CONTEXT","tenant":"default","context":{},"magic":0}}"#,
+                Value::from(context_label(context))
+            ),
             Self::Other => r#"{"keytype":"NOOP","magic":0}"#.to_owned(),
         })
     }
@@ -78,15 +87,4 @@ pub(super) struct Record {
 /// A field that is a 32-bit integer.
 pub(super) fn number(fields: &Fields, name: &str) -> Option<i32> {
     fields.get(name)?.as_i64()?.try_into().ok()
-}
-
-/// The context of a subject such as `:.staging:orders-value`, with its colons. It is empty for
-/// other subjects. Each context has IDs of its own.
-pub(super) fn context_of(subject: &str) -> &str {
-    let Some(rest) = subject.strip_prefix(":.") else { return "" };
-    match rest.find(':') {
-        Some(0) => "",
-        Some(end) => &subject[..end + 3],
-        None => subject,
-    }
 }

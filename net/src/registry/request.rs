@@ -1,88 +1,124 @@
 //! A request, taken apart: its method, the segments of its path, its parameters and its body.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::{
+    sync::Arc,
+    time::{SystemTime, UNIX_EPOCH},
+};
 
 use percent_encoding::percent_decode_str;
-use serde::{Deserialize, de::IgnoredAny};
+use serde::Deserialize;
+use serde_json::Value;
 
 use super::{
-    error::{Error, INVALID_SCHEMA, Result},
+    contract::Contract,
+    error::{Error, INVALID_SCHEMA, NOT_PERMITTED, Result},
     jobs::too_many_references,
+    record::Fields,
     schema::{AVRO, Digest, Reference, Schema, TYPES, digest},
+    subject::{context_named, qualified},
 };
-use crate::limits::{REGISTRY_URL_PARTS, SCHEMA_REFERENCES};
+use crate::limits::{REGISTRY_BODY_VALUES, REGISTRY_URL_PARTS, SCHEMA_REFERENCES};
 
-/// Metadata or a rule set, of which only the presence matters.
-type Unsupported = Option<BTreeMap<String, Option<IgnoredAny>>>;
+// Some clients add the same parameters to each request of an operation, so these hold for any path.
+const FLAGS: [&str; 12] = [
+    "aliases",
+    "defaultToGlobal",
+    "deleted",
+    "deletedAsNegative",
+    "deletedOnly",
+    "fetchMaxId",
+    "force",
+    "latestOnly",
+    "normalize",
+    "permanent",
+    "recursive",
+    "verbose",
+];
+const NUMBERS: [&str; 2] = ["offset", "limit"];
+const TEXTS: [&str; 6] = ["contextPrefix", "key", "ruleType", "subject", "subjectPrefix", "value"];
+const FORMATS: [&str; 4] = ["default", "resolved", "serialized", "ignore_extensions"];
 
-/// The fields of all kinds of body. Unknown ones are skipped without being built.
-#[derive(Debug, Default, Deserialize)]
-#[serde(default, rename_all = "camelCase")]
-pub(super) struct Body {
-    schema: Option<String>,
-    schema_type: Option<String>,
-    references: Option<Vec<Reference>>,
+/// The fields of a body with a schema.
+const SCHEMA_FIELDS: [&str; 8] =
+    ["schema", "schemaType", "references", "metadata", "ruleSet", "id", "version", "guid"];
+
+/// These only describe a version. Clients send them when they post a response back.
+const ECHOED_FIELDS: [&str; 5] = ["subject", "ts", "createTs", "deleted", "aliases"];
+
+/// What a body says about a schema.
+#[derive(Debug)]
+pub(super) struct Submission {
+    /// Its text is empty if the body has none.
+    pub(super) schema: Arc<Schema>,
     pub(super) id: Option<i32>,
+    /// -1 asks for the latest version, or else the next one.
     pub(super) version: Option<i32>,
-    pub(super) compatibility: Option<String>,
-    pub(super) compatibility_level: Option<String>,
-    pub(super) normalize: Option<bool>,
-    pub(super) mode: Option<String>,
-    alias: Option<String>,
-    compatibility_group: Option<String>,
-    metadata: Unsupported,
-    default_metadata: Unsupported,
-    override_metadata: Unsupported,
-    rule_set: Unsupported,
-    default_rule_set: Unsupported,
-    override_rule_set: Unsupported,
+    pub(super) guid: Option<String>,
 }
 
-impl Body {
-    /// A field that asks for a feature which the registry lacks.
-    pub(super) fn unsupported(&self) -> Option<&'static str> {
-        let has = |it: &Unsupported| it.iter().flat_map(BTreeMap::values).any(Option::is_some);
-        let has_text = |it: &Option<String>| it.as_ref().is_some_and(|it| !it.is_empty());
-        let fields = [
-            ("metadata", has(&self.metadata)),
-            ("defaultMetadata", has(&self.default_metadata)),
-            ("overrideMetadata", has(&self.override_metadata)),
-            ("ruleSet", has(&self.rule_set)),
-            ("defaultRuleSet", has(&self.default_rule_set)),
-            ("overrideRuleSet", has(&self.override_rule_set)),
-            ("alias", has_text(&self.alias)),
-            ("compatibilityGroup", has_text(&self.compatibility_group)),
-        ];
-        fields.into_iter().find(|it| it.1).map(|it| it.0)
-    }
-
-    fn take_schema(&mut self) -> Result<Arc<Schema>> {
-        let invalid = |message: String| Err(Error::new(INVALID_SCHEMA, message));
-        let kind = self.schema_type.as_deref().filter(|it| !it.is_empty()).unwrap_or(AVRO);
+impl Submission {
+    fn read(body: &Fields) -> Result<Self> {
+        refuse_other_fields(body, |it| SCHEMA_FIELDS.contains(&it) || ECHOED_FIELDS.contains(&it))?;
+        let kind = field::<&str>(body, "schemaType")?.filter(|it| !it.is_empty()).unwrap_or(AVRO);
         let Some(kind) = TYPES.into_iter().find(|it| it.eq_ignore_ascii_case(kind)) else {
-            return invalid(format!("Invalid schema type {kind}. Use AVRO, JSON or PROTOBUF."));
+            let message = format!("Invalid schema type {kind}. Use AVRO, JSON or PROTOBUF.");
+            return Err(Error::new(INVALID_SCHEMA, message));
         };
-        let Some(text) = self.schema.take().filter(|it| !it.trim().is_empty()) else {
-            return invalid("The request has no schema.".to_owned());
-        };
-        let references = self.references.take().unwrap_or_default();
+        let text = field::<&str>(body, "schema")?.filter(|it| !it.trim().is_empty());
+        let references: Vec<Reference> = field(body, "references")?.unwrap_or_default();
         if references.len() > SCHEMA_REFERENCES {
             return Err(too_many_references());
         }
-        Ok(Arc::new(Schema::new(kind, &text, references)))
+        let contract = Contract::read(body)?;
+        contract.validate()?;
+        Ok(Self {
+            schema: Arc::new(Schema::new(kind, text.unwrap_or_default(), references, contract)),
+            id: field(body, "id")?.filter(|it| *it >= 0),
+            version: field(body, "version")?.filter(|it| *it != 0),
+            guid: field(body, "guid")?,
+        })
     }
+}
+
+/// `None` if the field is absent or null.
+pub(super) fn field<'a, T: Deserialize<'a>>(body: &'a Fields, name: &str) -> Result<Option<T>> {
+    let value = body.get(name).filter(|it| !it.is_null());
+    let invalid = |error| Error::new(400, format!("The field {name} is not valid: {error}."));
+    value.map(T::deserialize).transpose().map_err(invalid)
+}
+
+/// Refuses a field that is not known, unless its value asks for nothing.
+pub(super) fn refuse_other_fields(body: &Fields, is_known: impl Fn(&str) -> bool) -> Result<()> {
+    let is_unset = |value: &Value| match value {
+        Value::Null | Value::Bool(false) => true,
+        Value::String(text) => text.is_empty(),
+        Value::Array(items) => items.is_empty(),
+        _ => false,
+    };
+    match body.iter().find(|(name, it)| !is_known(name) && !is_unset(it)) {
+        Some((name, _)) => Err(unsupported(&format!("the field {name:.100?} here"))),
+        None => Ok(()),
+    }
+}
+
+pub(super) fn unsupported(what: &str) -> Error {
+    Error::new(NOT_PERMITTED, format!("This registry does not support {what}. Leave it out."))
 }
 
 #[derive(Debug)]
 pub(super) struct Request {
     /// `HEAD` is given as `GET`.
     pub(super) method: String,
+    /// It lacks the `/contexts/NAME` in front of another path.
     pub(super) path: Vec<String>,
+    /// The context that the path has named.
+    pub(super) context: Option<String>,
     parameters: Vec<(String, String)>,
-    pub(super) body: Body,
-    schema: Result<Arc<Schema>>,
+    pub(super) body: Fields,
+    submission: Result<Submission>,
     /// Whether the client has said that it accepts fields which it does not know.
     pub(super) is_tolerant: bool,
+    pub(super) arrival_ms: i64,
     /// Equal requests have equal keys.
     pub(super) key: Digest,
 }
@@ -97,34 +133,54 @@ impl Request {
             let message = format!("A URL can have {REGISTRY_URL_PARTS} segments and parameters.");
             return Err(Error::new(400, message));
         }
-        let path = segments.map(decode).collect::<Result<_>>()?;
+        let mut path = segments.map(decode).collect::<Result<Vec<_>>>()?;
+        let context = take_context(method, &mut path)?;
         let pair = |text: &str| {
             let text = text.replace('+', " ");
             let (name, value) = text.split_once('=').unwrap_or((&text, ""));
             Ok((decode(name)?, decode(value)?))
         };
         let parameters = query.split('&').map(pair).collect::<Result<_>>()?;
-        let json = bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(bytes).trim_ascii();
-        let mut body: Body = match json {
-            [] => Body::default(),
-            [b'{', ..] => serde_json::from_slice(json)
-                .map_err(|error| Error::new(400, format!("The body is not valid: {error}.")))?,
-            _ => return Err(Error::new(400, "The body must be a JSON object.")),
-        };
+        let body = parse_body(bytes)?;
+        let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
         Ok(Self {
             method: if method == "HEAD" { "GET" } else { method }.to_owned(),
             path,
+            context,
             parameters,
-            schema: body.take_schema(),
+            submission: Submission::read(&body),
             body,
             is_tolerant: false,
+            arrival_ms: i64::try_from(now.as_millis()).unwrap_or(0),
             key: digest([method.as_bytes(), target.as_bytes(), bytes]),
         })
     }
 
-    /// The schema in the body.
-    pub(super) fn schema(&self) -> Result<&Arc<Schema>> {
-        self.schema.as_ref().map_err(Error::clone)
+    /// `subject` as it is stored, in the path's context unless it names its own.
+    pub(super) fn qualified(&self, subject: &str) -> String {
+        qualified(self.context.as_deref().unwrap_or_default(), subject)
+    }
+
+    pub(super) fn submission(&self) -> Result<&Submission> {
+        self.submission.as_ref().map_err(Error::clone)
+    }
+
+    /// Refuses a parameter that asks for something which the registry does not do.
+    pub(super) fn check_parameters(&self) -> Result<()> {
+        for (name, value) in self.parameters.iter().filter(|it| !it.1.is_empty()) {
+            let is = |wanted: &str| value.eq_ignore_ascii_case(wanted);
+            let is_served = match name.as_str() {
+                "format" => FORMATS.into_iter().any(is),
+                "referenceFormat" => is("qualified"),
+                name if FLAGS.contains(&name) => is("true") || is("false"),
+                name if NUMBERS.contains(&name) => value.parse::<i64>().is_ok(),
+                name => TEXTS.contains(&name) || is("false"),
+            };
+            if !is_served {
+                return Err(unsupported(&format!("the parameter {name:.100}={value:.100}")));
+            }
+        }
+        Ok(())
     }
 
     pub(super) fn values<'a>(&'a self, name: &'a str) -> impl Iterator<Item = &'a str> {
@@ -141,11 +197,53 @@ impl Request {
         self.parameter(name).eq_ignore_ascii_case("true")
     }
 
-    /// The rows that `offset` and `limit` select. A negative limit is none.
+    /// The rows that `offset` and `limit` select. A limit below 1 is none.
     pub(super) fn page<T>(&self, rows: impl Iterator<Item = T>) -> impl Iterator<Item = T> {
-        let number = |name| self.parameter(name).parse::<usize>().ok();
+        let number = |name| self.parameter(name).parse::<usize>().ok().filter(|it| *it > 0);
         rows.skip(number("offset").unwrap_or(0)).take(number("limit").unwrap_or(usize::MAX))
     }
+}
+
+/// Removes `/contexts/NAME` from the front of `path`, unless the request deletes that context.
+fn take_context(method: &str, path: &mut Vec<String>) -> Result<Option<String>> {
+    let [first, name, rest @ ..] = &path[..] else { return Ok(None) };
+    if first != "contexts" {
+        return Ok(None);
+    }
+    let context = context_named(name);
+    let context = context.ok_or_else(|| Error::new(400, "The name of a context has no colon."))?;
+    if method != "DELETE" || !rest.is_empty() {
+        path.drain(..2);
+    }
+    Ok(Some(context))
+}
+
+fn parse_body(bytes: &[u8]) -> Result<Fields> {
+    match bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(bytes).trim_ascii() {
+        [] => Ok(Fields::new()),
+        json if json.len() > REGISTRY_BODY_VALUES && count_values(json) > REGISTRY_BODY_VALUES => {
+            Err(Error::new(413, format!("A body can have {REGISTRY_BODY_VALUES} JSON values.")))
+        }
+        json @ [b'{', ..] => serde_json::from_slice(json)
+            .map_err(|error| Error::new(400, format!("The body is not valid: {error}."))),
+        _ => Err(Error::new(400, "The body must be a JSON object.")),
+    }
+}
+
+/// A parsed value takes far more memory than its text, so they are counted first.
+fn count_values(json: &[u8]) -> usize {
+    let mut count = 0;
+    let mut is_in_text = false;
+    let mut bytes = json.iter();
+    while let Some(byte) = bytes.next() {
+        match byte {
+            b'\\' => _ = bytes.next(),
+            b'"' => is_in_text = !is_in_text,
+            b',' | b'[' | b'{' if !is_in_text => count += 1,
+            _ => {}
+        }
+    }
+    count
 }
 
 fn decode(text: &str) -> Result<String> {

@@ -1,4 +1,4 @@
-//! One schema as it is stored: its type, its text and its references.
+//! One schema as it is stored: its type, its text, its references, its metadata and its rules.
 
 use std::sync::OnceLock;
 
@@ -7,12 +7,11 @@ use md5::{Digest as _, Md5};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 
+use super::contract::Contract;
+
 pub(super) const AVRO: &str = "AVRO";
 pub(super) const PROTOBUF: &str = "PROTOBUF";
 pub(super) const TYPES: [&str; 3] = [AVRO, "JSON", PROTOBUF];
-
-/// The fields of a stored value that belong to its schema, beside the three above.
-const ATTACHED: [&str; 4] = ["metadata", "ruleSet", "md5", "guid"];
 
 /// A SHA-256 hash. Clients choose the texts, so a weaker one could give an ID two schemas.
 pub(super) type Digest = [u8; 32];
@@ -40,7 +39,9 @@ pub(super) struct Schema {
     kind: Box<str>,
     text: Box<str>,
     references: Box<[Reference]>,
-    attached: Map<String, Value>,
+    contract: Option<Box<Contract>>,
+    /// The GUID that another registry has stored, and which is not computed therefore.
+    given_guid: Option<u128>,
     text_digest: OnceLock<Digest>,
     /// The digest of its canonical text, once the worker has given that.
     identity: OnceLock<Digest>,
@@ -48,26 +49,53 @@ pub(super) struct Schema {
 }
 
 impl Schema {
-    pub(super) fn new(kind: &str, text: &str, references: Vec<Reference>) -> Self {
+    pub(super) fn new(
+        kind: &str,
+        text: &str,
+        references: Vec<Reference>,
+        contract: Contract,
+    ) -> Self {
         Self {
             kind: kind.into(),
             text: text.into(),
             references: references.into(),
-            attached: Map::new(),
+            contract: (!contract.is_none()).then(|| Box::new(contract)),
+            given_guid: None,
             text_digest: OnceLock::new(),
             identity: OnceLock::new(),
             guid: OnceLock::new(),
         }
     }
 
+    /// The same with another text.
+    pub(super) fn with_text(&self, text: &str) -> Self {
+        Self::new(&self.kind, text, self.references.to_vec(), self.contract().clone())
+    }
+
+    /// The same with other metadata and rules.
+    pub(super) fn with_contract(&self, contract: Contract) -> Self {
+        Self::new(&self.kind, &self.text, self.references.to_vec(), contract)
+    }
+
+    /// The same with the GUID that it has in another registry.
+    pub(super) fn with_guid(self, guid: Option<u128>) -> Self {
+        let given_guid = guid.filter(|it| *it != self.computed_guid(self.contract()));
+        Self { given_guid, guid: OnceLock::new(), ..self }
+    }
+
     /// Takes its fields out of a stored value. `None` if one of them is malformed.
     pub(super) fn take_from(value: &mut Map<String, Value>) -> Option<Self> {
+        let contract = Contract::read(value).ok()?;
+        // Confluent stores a hash if it has encrypted sensitive properties. That field stays.
+        let md5 = value.get("md5").and_then(Value::as_str);
+        let md5 = md5.and_then(|it| BASE64_STANDARD.decode(it).ok()?.try_into().ok());
         let mut take = |name| value.remove(name).filter(|it| !it.is_null());
+        let _parsed = (take("metadata"), take("ruleSet"));
+        let guid = take("guid").and_then(|it| parse_guid(it.as_str()?));
         let kind = take("schemaType").unwrap_or_else(|| AVRO.into());
         let references = take("references").map_or(Ok(Vec::new()), serde_json::from_value).ok()?;
-        let mut schema = Self::new(kind.as_str()?, take("schema")?.as_str()?, references);
-        schema.attached.extend(ATTACHED.iter().filter_map(|it| Some(((*it).into(), take(it)?))));
-        Some(schema)
+        let schema = Self::new(kind.as_str()?, take("schema")?.as_str()?, references, contract);
+        Some(schema.with_guid(md5.map(u128::from_be_bytes).or(guid)))
     }
 
     pub(super) fn kind(&self) -> &str {
@@ -82,9 +110,9 @@ impl Schema {
         &self.references
     }
 
-    /// The `metadata` or the `ruleSet` that another registry has stored with it.
-    pub(super) fn attached(&self, name: &str) -> Option<&Value> {
-        self.attached.get(name)
+    pub(super) fn contract(&self) -> &Contract {
+        static NONE: Contract = Contract::NONE;
+        self.contract.as_deref().unwrap_or(&NONE)
     }
 
     /// Whether `other` has the same type and the same references, in any order.
@@ -117,22 +145,25 @@ impl Schema {
 
     /// The GUID that a record's header may have in place of an ID.
     pub(super) fn guid(&self) -> u128 {
-        *self.guid.get_or_init(|| self.stored_guid().unwrap_or_else(|| self.computed_guid()))
+        let computed = || self.computed_guid(self.contract());
+        *self.guid.get_or_init(|| self.given_guid.unwrap_or_else(computed))
     }
 
-    fn stored_guid(&self) -> Option<u128> {
-        let text = |name| self.attached.get(name)?.as_str();
-        let md5 = text("md5").and_then(|it| BASE64_STANDARD.decode(it).ok()?.try_into().ok());
-        md5.map(u128::from_be_bytes).or_else(|| parse_guid(text("guid")?))
+    /// The GUIDs by which it is found. Records can have the one that 0.7.0 has given to a mirrored
+    /// schema, which leaves out the metadata and the rules.
+    pub(super) fn guids(&self) -> impl Iterator<Item = u128> {
+        let earlier = self.contract.as_ref().map(|_| self.computed_guid(&Contract::NONE));
+        [self.guid()].into_iter().chain(earlier)
     }
 
-    fn computed_guid(&self) -> u128 {
+    fn computed_guid(&self, contract: &Contract) -> u128 {
         let mut md5 = Md5::new_with_prefix(&*self.text);
         for Reference { name, subject, version } in &self.references {
             md5.update(name);
             md5.update(subject);
             md5.update(version.to_be_bytes());
         }
+        contract.hash(&mut md5);
         u128::from_be_bytes(md5.finalize().into())
     }
 
@@ -146,16 +177,16 @@ impl Schema {
         if !self.references.is_empty() {
             shown["references"] = json!(self.references);
         }
-        for name in ["metadata", "ruleSet"] {
-            self.attached(name).into_iter().for_each(|it| shown[name] = it.clone());
-        }
+        self.contract().write(&mut shown);
         shown
     }
 
     /// Its fields in a stored value.
     pub(super) fn stored(&self) -> Value {
         let mut stored = self.shown(&self.text);
-        self.attached.iter().for_each(|(name, it)| stored[name] = it.clone());
+        if let Some(guid) = self.given_guid {
+            stored["guid"] = uuid::Uuid::from_u128(guid).to_string().into();
+        }
         stored
     }
 }

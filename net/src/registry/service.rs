@@ -17,7 +17,7 @@ use super::{
     lock,
     request::Request,
     schema::Digest,
-    topic::Topic,
+    topic::{Topic, View},
     worker::Worker,
 };
 use crate::{
@@ -61,7 +61,7 @@ impl Service {
         let evidence = Evidence::default();
         let obstacle = "The registry is busy.".to_owned();
         let mut attempt =
-            Attempt { service: self, caller, request, evidence, obstacle, deleted: None };
+            Attempt { service: self, caller, request, evidence, obstacle, changed: None };
         let result = time::timeout(REGISTRY_TIMEOUT, attempt.run()).await.unwrap_or_else(|_| {
             let (obstacle, seconds) = (attempt.obstacle, REGISTRY_TIMEOUT.as_secs());
             let message = format!("The request has timed out after {seconds} s. {obstacle}");
@@ -106,8 +106,8 @@ struct Attempt<'a> {
     evidence: Evidence,
     /// Why it has last had to try again.
     obstacle: String,
-    /// See [`Call::deleted`].
-    deleted: Option<i32>,
+    /// See [`Call::changed`].
+    changed: Option<i32>,
 }
 
 impl Attempt<'_> {
@@ -122,6 +122,9 @@ impl Attempt<'_> {
                 decision => decision,
             };
             match decision {
+                Ok(answer) if answer.is_tentative && seen == Seen::Memory => {
+                    seen = self.look_for_contexts().await?;
+                }
                 Ok(answer) => return Ok(answer.body),
                 Err(Stop::Needs(jobs)) => self.ask_worker(jobs).await?,
                 Err(Stop::Refused(error)) if error.may_be_stale() && seen != Seen::All => {
@@ -135,10 +138,10 @@ impl Attempt<'_> {
     fn decide(&self) -> (Decision, Position) {
         let Self { service, caller, request, evidence, .. } = self;
         service.topic.view(|view| {
-            let (store, gap, bytes_max) = (view.store, view.gap(), view.bytes_max);
-            let call =
-                Call { store, gap, bytes_max, caller, request, evidence, deleted: self.deleted };
-            (call.decide(), view.position)
+            let View { store, position, bytes_max } = view;
+            let changed = self.changed;
+            let call = Call { store, position, bytes_max, caller, request, evidence, changed };
+            (call.decide(), position)
         })
     }
 
@@ -155,6 +158,17 @@ impl Attempt<'_> {
             }
             time::sleep(REGISTRY_RETRY).await;
         }
+    }
+
+    /// Catches up for an [`api::Answer::is_tentative`]. A registry without contexts does not insist
+    /// on that, so that it serves its IDs while the topic has no leader.
+    async fn look_for_contexts(&mut self) -> Result<Seen> {
+        let topic = &self.service.topic;
+        if topic.view(|it| it.store.has_namesakes()) {
+            return self.see_more(Seen::Memory).await;
+        }
+        let _what_is_known_is_served = time::timeout(REGISTRY_POLL, topic.catch_up()).await;
+        Ok(Seen::Leader)
     }
 
     async fn ask_worker(&mut self, jobs: Vec<Job>) -> Result<()> {
@@ -189,7 +203,7 @@ impl Attempt<'_> {
             if answer.records.is_empty() {
                 return Ok(answer);
             }
-            match service.topic.append(position, &answer.records).await {
+            match service.topic.append(position, &answer.records, answer.level).await {
                 Ok(()) => {
                     let _a_later_request_reads_it = service.topic.catch_up().await;
                     return Ok(answer);
@@ -199,7 +213,7 @@ impl Attempt<'_> {
                 }
                 Err(TopicFailure::Transient(why)) => {
                     self.obstacle = format!("{why} The change may still be stored.");
-                    self.deleted = answer.deletes;
+                    self.changed = answer.changes;
                     possibly_stored = Some(answer);
                 }
                 Err(failure) => return Err(Error::from(failure).into()),

@@ -15,11 +15,8 @@ use millrace_engine::{
     shard::schema_log::{Change, Chunk, Cursor, Entry, Position, Progress},
 };
 
-use super::{api::Gap, lock, record::Record, store::Store};
-use crate::{
-    handler::{TopicFailure, TopicQueue, TopicRequest},
-    limits::REGISTRY_ID_JUMP,
-};
+use super::{lock, record::Record, store::Store};
+use crate::handler::{TopicFailure, TopicQueue, TopicRequest};
 
 type Result<T> = std::result::Result<T, TopicFailure>;
 
@@ -78,19 +75,6 @@ pub(super) struct View<'a> {
     pub(super) bytes_max: u64,
 }
 
-impl View<'_> {
-    /// A restored or mirrored topic may lack its last schemas, whose IDs are in records (rule 1).
-    pub(super) fn gap(&self) -> Option<Gap> {
-        let loss = (self.position.topic()?.to_string(), self.position.epoch_of_loss()?);
-        let known = self.store.loss();
-        if known.is_some_and(|known| known.0 == loss.0 && known.1 >= loss.1) {
-            return None;
-        }
-        let ids = REGISTRY_ID_JUMP * self.position.losses_since(known.map_or(0, |it| it.1));
-        Some(Gap { loss, ids })
-    }
-}
-
 impl Topic {
     pub(super) fn new(queue: Arc<TopicQueue>, bytes_max: u64) -> Self {
         let warnings = RateLimit::new("unreadable schemas", EVENT_LINES_MAX, EVENT_LINES_PERIOD);
@@ -129,14 +113,20 @@ impl Topic {
     }
 
     /// Commits `records` as one batch, if nothing has changed since `position` (rule 3).
-    pub(super) async fn append(&self, position: Position, records: &[Record]) -> Result<()> {
+    /// The cluster is first raised to the protocol `level`.
+    pub(super) async fn append(
+        &self,
+        position: Position,
+        records: &[Record],
+        level: u16,
+    ) -> Result<()> {
         let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
         let records = records.iter().map(|it| (&it.key[..], it.value.as_deref()));
         let change = Change::new(records, i64::try_from(now.as_millis()).unwrap_or(0));
         let change =
             change.ok_or_else(|| TopicFailure::Refused("The change is too large.".into()))?;
         self.check_complete()?;
-        self.queue.ask(TopicRequest::Append(position, change)).await.map(drop)
+        self.queue.ask(TopicRequest::Append(position, change, level)).await.map(drop)
     }
 
     async fn read(&self, request: fn(Position) -> TopicRequest) -> Result<()> {

@@ -316,7 +316,7 @@ fn upgrade_and_downgrade(release: &Path, level: &str) {
 #[test]
 #[ignore = "long: builds the latest release; needs kcat"]
 fn nodes_go_from_the_latest_release_to_this_build_and_back_under_load() {
-    upgrade_and_downgrade(&Release::V0_7.binary(), "10\n");
+    upgrade_and_downgrade(&Release::V0_7.binary(), "10;");
 }
 
 #[test]
@@ -350,6 +350,48 @@ fn the_first_schema_raises_the_level_once_all_nodes_are_upgraded() {
         assert_eq!(registry.register("s", &schema), 1);
     }
     eventually("the level is raised", || has_level(10));
+}
+
+#[test]
+#[ignore = "long: builds 0.7.0"]
+fn rules_and_contexts_wait_until_no_node_would_ignore_them() {
+    let mut cluster = Cluster::configure(&["127.0.0.1"; 3], 3, &STEADY);
+    let registries = [(); 3].map(|()| Registry::default());
+    for (node, registry) in cluster.nodes().iter_mut().zip(&registries) {
+        launch_as(node, &Release::V0_7.binary());
+        node.set(LISTENER, registry.address());
+    }
+    cluster.start_all();
+    cluster.wait_for_brokers();
+    let rules = serde_json::json!({"domainRules": [{"name": "hide", "type": "ENCRYPT"}]});
+    let mut with_rules = record_of(&["rules"]);
+    with_rules["ruleSet"] = rules.clone();
+    let changes = [
+        ("POST /subjects/ruled/versions", with_rules),
+        ("POST /subjects/:.dr:s/versions", record_of(&["a"])),
+        ("PUT /config", serde_json::json!({"defaultRuleSet": rules})),
+        ("PUT /config/new", serde_json::json!({"alias": "s"})),
+    ];
+    for id in 1..=3 {
+        if id == 3 {
+            assert_eq!(registries[2].register("s", &record_of(&["a"])), 1);
+            assert_eq!(registries[0].register("s", &record_of(&["b"])), 2);
+            assert_eq!(registries[2].register("s", &record_of(&["c"])), 3);
+            for (line, body) in &changes {
+                assert_eq!(registries[0].attempt(line, body), None, "{line}");
+            }
+            assert_eq!(registries[2].get("/subjects"), serde_json::json!(["s"]));
+        }
+        let node = cluster.node(id);
+        assert!(node.stop(Signal::Terminate).success());
+        launch_as(node, binary());
+        node.start();
+    }
+    for (line, body) in &changes {
+        registries[0].done(line, body);
+    }
+    let next = registries[2].done("POST /subjects/new/versions", &record_of(&["d"]));
+    assert_eq!(next["ruleSet"]["domainRules"][0]["name"], "hide");
 }
 
 #[test]

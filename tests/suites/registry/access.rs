@@ -52,6 +52,47 @@ fn a_user_reads_and_registers_only_the_subjects_of_their_topics() {
 }
 
 #[test]
+fn no_context_or_alias_gives_a_subject_that_the_acls_deny() {
+    let (listeners, registry) = (Listeners::default(), Registry::default());
+    let broker = listeners.start(&[
+        (millrace_tests::registry::LISTENER, registry.address()),
+        ("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer"),
+        ("super.users", "User:ANONYMOUS;User:admin"),
+    ]);
+    run(&broker, "users set --user admin", "first");
+    run(&broker, "acls add --allow-principal User:alice --operation All --topic *", "");
+    run(&broker, "acls add --deny-principal User:alice --operation All --topic pay", "");
+    let (admin, alice) =
+        (as_user(&registry, "admin", "first"), as_user(&registry, "alice", PASSWORD));
+    admin.register(":.hr:pay-value", &record_of(&["secret"]));
+    admin.done("PUT /config/wage-value", &json!({"alias": ":.hr:pay-value"}));
+    admin.done("PUT /config/pay-key", &json!({"alias": ":.dr:orders-value"}));
+    alice.register(":.dr:orders-value", &record_of(&["a"]));
+    assert_eq!(alice.get("/contexts"), json!([".", ".dr"]));
+    let listed = alice.get("/schemas?subjectPrefix=:*:&aliases=true").to_string();
+    assert!(listed.contains("orders") && !listed.contains("pay"), "{listed}");
+    for (line, body) in [
+        ("GET /contexts/.hr/subjects/pay-value/versions/1", Value::Null),
+        ("GET /contexts/.hr/schemas/ids/1", Value::Null),
+        ("GET /schemas/ids/1?subject=pay-value", Value::Null),
+        ("GET /schemas/ids/1?subject=wage-value", Value::Null),
+        ("GET /subjects/pay-value/versions/latest", Value::Null),
+        ("GET /subjects/wage-value/versions/latest", Value::Null),
+        ("GET /subjects/pay-key/versions/latest", Value::Null),
+        ("POST /subjects/pay-value", record_of(&["secret"])),
+        ("POST /subjects/wage-value/versions", record_of(&["b"])),
+        ("POST /contexts/.new/subjects/pay-value/versions", record_of(&["b"])),
+        ("DELETE /subjects/wage-value", Value::Null),
+        ("PUT /config/mine", json!({"alias": "pay-value"})),
+        ("PUT /contexts/.hr/config", json!({"compatibility": "NONE"})),
+        ("PUT /mode/:.__GLOBAL:", json!({"mode": "READONLY"})),
+        ("DELETE /contexts/.hr", Value::Null),
+    ] {
+        alice.assert_refuses(line, &body, 40301, "alice");
+    }
+}
+
+#[test]
 fn a_web_page_cannot_call_the_registry() {
     let (_broker, registry) = start();
     let page = registry.with_header("Origin", "http://example.com");

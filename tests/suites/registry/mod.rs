@@ -4,6 +4,8 @@ mod access;
 mod api;
 mod clients;
 mod commands;
+mod contexts;
+mod contracts;
 mod limits;
 mod moves;
 mod numbers;
@@ -23,6 +25,29 @@ const NONE: &Value = &Value::Null;
 
 fn start() -> (Broker, Registry) {
     Registry::start(Options::default().with_shards(1))
+}
+
+/// A registry whose topic has these keys and values from another one.
+fn start_with_records(records: &[(Value, Value)]) -> (Broker, Registry) {
+    let (broker, registry) = start();
+    let create = "topics create --topic _schemas --partitions 1 --config cleanup.policy=compact";
+    run(&broker, create, "");
+    let lines = Vec::from_iter(records.iter().map(|(key, value)| format!("{key}\t{value}")));
+    run(&broker, "produce _schemas --property parse.key=true", &lines.join("\n"));
+    (broker, registry)
+}
+
+/// The record of a version with the schema in `body`.
+fn stored(subject: &str, version: i32, id: i32, body: Value) -> (Value, Value) {
+    let key = json!({"keytype": "SCHEMA", "subject": subject, "version": version, "magic": 1});
+    (key, with(body, json!({"subject": subject, "version": version, "id": id, "deleted": false})))
+}
+
+/// `body` with more fields.
+fn with(mut body: Value, fields: Value) -> Value {
+    let Value::Object(fields) = fields else { panic!("not an object") };
+    body.as_object_mut().expect("an object").extend(fields);
+    body
 }
 
 fn protobuf(text: &str) -> Value {

@@ -37,7 +37,8 @@ pub(crate) enum TopicRequest {
     Read(Position),
     /// Makes sure that the next read sees every acknowledged change.
     Confirm,
-    Append(Position, Change),
+    /// The change needs this protocol level.
+    Append(Position, Change, u16),
 }
 
 /// Why a request has failed, with a sentence for the client.
@@ -132,12 +133,13 @@ impl SchemaTopic {
                     Box::pin(self.await_latest_metadata()).await?;
                 }
                 if self.broker.image().topic(SCHEMAS_TOPIC).is_some() {
-                    Box::pin(self.raise_level()).await?;
+                    Box::pin(self.raise_level(REGISTRY_LEVEL)).await?;
                 }
                 return Ok(self.log.read(position).await?);
             }
             TopicRequest::Confirm => Box::pin(self.confirm()).await?,
-            TopicRequest::Append(position, change) => {
+            TopicRequest::Append(position, change, level) => {
+                Box::pin(self.raise_level(level)).await?;
                 Box::pin(self.append(position, change)).await?;
             }
         }
@@ -160,19 +162,23 @@ impl SchemaTopic {
         }
     }
 
-    async fn raise_level(&self) -> Result<(), TopicFailure> {
-        if self.broker.image().supports_registry() {
+    async fn raise_level(&self, level: u16) -> Result<(), TopicFailure> {
+        if !self.broker.image().is_replicated() || self.broker.image().protocol_level() >= level {
             return Ok(());
         }
         let update = FeatureUpdate {
             feature: PROTOCOL_FEATURE.into(),
-            level: REGISTRY_LEVEL.cast_signed(),
+            level: level.cast_signed(),
             upgrade_type: UpgradeType::Upgrade,
         };
         let command = Command::UpdateFeatures { updates: vec![update], validate_only: false };
+        let feature = match level {
+            REGISTRY_LEVEL => "The schema registry works",
+            _ => "A change with contexts, metadata, rules or their settings works",
+        };
         match submit_within(&self.broker, command, self.deadline()).await {
             Err(Refusal::InvalidUpdateVersion(why)) => Err(TopicFailure::Blocked(format!(
-                "The schema registry works once every node runs a release that has it. {why}"
+                "{feature} once every node runs a release that has it. {why}"
             ))),
             outcome => Ok(outcome.map(drop)?),
         }
@@ -188,12 +194,11 @@ impl SchemaTopic {
             self.await_latest_metadata().await?;
         }
         let Some(id) = open_topic() else { return Ok(()) };
-        self.raise_level().await?;
+        self.raise_level(REGISTRY_LEVEL).await?;
         Ok(self.log.barrier(id).await?)
     }
 
     async fn append(&self, position: Position, change: Change) -> Result<(), TopicFailure> {
-        self.raise_level().await?;
         if self.log.has_other_registry().await? {
             return Err(TopicFailure::Refused(format!(
                 "Another registry is running: the group {OTHER_REGISTRY_GROUP} has members. Stop \

@@ -11,15 +11,16 @@ use crate::registry::{
         Error, IS_REFERENCED, NOT_PERMITTED, SUBJECT_IS_DELETED, SUBJECT_IS_NOT_DELETED,
         VERSION_IS_DELETED, VERSION_IS_NOT_DELETED,
     },
-    record::{Key, Record, Setting, context_of},
+    record::{Key, Record, Setting},
     store::{Place, ids_record},
+    subject::{context_of, name_of},
 };
 
 impl Call<'_> {
     pub(super) fn delete_version(&self, subject: &str, text: &str) -> Decision {
         self.caller.require(Delete, subject)?;
         let is_permanent = self.request.flag("permanent");
-        let text = &self.deleted.map_or_else(|| text.to_owned(), |it| it.to_string());
+        let text = &self.changed.map_or_else(|| text.to_owned(), |it| it.to_string());
         let with_deleted = is_permanent || parse_version(text)?.is_some();
         let (number, version) = self.named_version(subject, text, with_deleted)?;
         let what = format!("Version {number} of subject '{subject}'");
@@ -29,7 +30,7 @@ impl Call<'_> {
             true => self.erase(subject, &[number].into()),
             false => vec![version.record(subject, number, true)],
         };
-        Ok(Answer { deletes: Some(number), ..Answer::after(records, &number.into()) })
+        Ok(Answer { changes: Some(number), ..Answer::after(records, &number.into()) })
     }
 
     pub(super) fn delete_subject(&self, subject: &str) -> Decision {
@@ -37,7 +38,7 @@ impl Call<'_> {
         let is_permanent = self.request.flag("permanent");
         let meant = |with_deleted| {
             let all = self.versions(subject, with_deleted).map(|it| it.0);
-            all.filter(|number| self.deleted.is_none_or(|it| *number <= it))
+            all.filter(|number| self.changed.is_none_or(|it| *number <= it))
         };
         let last = meant(true).next_back().ok_or_else(|| Error::no_subject(subject))?;
         let is_deleted = meant(false).next().is_none();
@@ -52,19 +53,23 @@ impl Call<'_> {
             let value = json!({ "subject": subject, "version": last });
             records.push(Key::DeleteSubject(subject.to_owned()).with(&value));
         }
-        for setting in [Setting::Config, Setting::Mode] {
-            if self.store.setting(setting, Some(subject)).is_some() {
-                records.extend(self.store.tombstones(&Key::Setting(setting, Some(subject.into()))));
-            }
-        }
-        Ok(Answer { deletes: Some(last), ..Answer::after(records, &json!(numbers)) })
+        Ok(Answer { changes: Some(last), ..Answer::after(records, &json!(numbers)) })
     }
 
-    /// The highest ID is saved, because its only record may be among these.
+    /// The highest ID is saved, because its only record may be among these. The subject's settings
+    /// go with its last version.
     fn erase(&self, subject: &str, numbers: &BTreeSet<i32>) -> Vec<Record> {
+        let context = self.store.context(context_of(subject));
+        let saved = ids_record(context_of(subject), context.highest_id, context.loss.as_ref());
         let keys = numbers.iter().map(|number| Key::Schema(subject.to_owned(), *number));
-        let saved = ids_record(self.store.highest_id(), self.store.loss());
-        [saved].into_iter().chain(keys.flat_map(|key| self.store.tombstones(&key))).collect()
+        let mut records = vec![saved];
+        records.extend(keys.flat_map(|key| self.store.tombstones(&key)));
+        if numbers.len() == self.store.versions(subject).len() && !name_of(subject).is_empty() {
+            for setting in [Setting::Config, Setting::Mode] {
+                records.extend(self.store.tombstones_of_setting(setting, subject));
+            }
+        }
+        records
     }
 
     fn check_deletion(
@@ -73,7 +78,7 @@ impl Call<'_> {
         numbers: &BTreeSet<i32>,
         is_permanent: bool,
     ) -> Result<(), Error> {
-        self.check_writable(Some(subject))?;
+        self.check_writable(subject)?;
         let stays = |place: &&Place| place.0 != subject || !numbers.contains(&place.1);
         for (number, version) in self.versions(subject, true).filter(|it| numbers.contains(&it.0)) {
             // A soft-deleted schema is still read by its ID, and needs its references for that.

@@ -6,22 +6,82 @@ use millrace_engine::acl::Operation::Describe;
 
 use super::{Call, Decision};
 use crate::registry::{
-    error::{Error, SCHEMA_NOT_FOUND},
-    jobs::{Document, Job, Stop, Task},
-    schema::Schema,
+    contract::{Contract, Metadata, RuleSet},
+    error::{Error, INVALID_SCHEMA, SCHEMA_NOT_FOUND},
+    jobs::{Document, Job, Stop, Task, missing},
+    schema::{PROTOBUF, Schema},
     store::{Version, target_of},
 };
 
+// What a request has submitted.
 impl Call<'_> {
-    /// The request's schema with its references, which the user must be allowed to read.
-    pub(super) fn submitted(&self, subject: &str) -> Result<Document, Error> {
-        let schema = self.request.schema()?;
-        for reference in schema.references() {
-            self.caller.require_version(self.store, &target_of(subject, reference))?;
+    /// A request's `schema` with its references, which the user must be allowed to read. A
+    /// reference to version -1 gets the latest one.
+    pub(super) fn resolved(&self, subject: &str, schema: &Arc<Schema>) -> Result<Document, Error> {
+        if schema.text().is_empty() {
+            return Err(Error::new(INVALID_SCHEMA, "The request has no schema."));
         }
-        Document::resolve(self.store, subject, schema)
+        let mut references = schema.references().to_vec();
+        for reference in &mut references {
+            let place = target_of(subject, reference);
+            self.caller.require_version(self.store, &place)?;
+            if reference.version == -1 {
+                let latest = self.versions(&place.0, false).next_back();
+                reference.version = latest.ok_or_else(|| missing(&place))?.0;
+            }
+        }
+        if references == schema.references() {
+            return Document::resolve(self.store, subject, schema);
+        }
+        let pinned =
+            Schema::new(schema.kind(), schema.text(), references, schema.contract().clone());
+        Document::resolve(self.store, subject, &Arc::new(pinned))
     }
 
+    /// The same without empty metadata or an empty rule set, unless they replace what would be
+    /// inherited. So a client that always sends them finds the schemas that have none.
+    pub(super) fn submitted(&self, subject: &str, schema: &Arc<Schema>) -> Result<Document, Error> {
+        let document = self.resolved(subject, schema)?;
+        if schema.contract().is_none() {
+            return Ok(document);
+        }
+        let latest = self.latest_contract(subject);
+        let mut contract = schema.contract().clone();
+        contract.metadata.take_if(|it| *it == Metadata::default() && latest.metadata.is_none());
+        contract.rule_set.take_if(|it| *it == RuleSet::default() && latest.rule_set.is_none());
+        Ok(document.with(&Arc::new(document.schema.with_contract(contract))))
+    }
+
+    pub(super) fn normalizes(&self, subject: &str) -> bool {
+        let is_asked =
+            self.request.flag("normalize") || self.switch(subject, "normalize") == Some(true);
+        is_asked && !self.is_importing(subject)
+    }
+
+    /// `given` in its normal form, if the request or the configuration asks for that.
+    pub(super) fn normalized(&self, subject: &str, given: &Document) -> Result<Document, Stop> {
+        if !self.normalizes(subject) {
+            return Ok(given.clone());
+        }
+        let text = &self.evidence.of(Task::Normalize, given)?.text;
+        let mut references = given.schema.references().to_vec();
+        references.sort();
+        references.dedup();
+        let contract = given.schema.contract().clone();
+        Ok(given.with(&Arc::new(Schema::new(given.schema.kind(), text, references, contract))))
+    }
+
+    /// A user who sees a schema can look up its references, and nothing else of their subjects.
+    pub(super) fn require_some_version(&self, subject: &str) -> Result<(), Error> {
+        let sees = |number| self.caller.sees_version(self.store, &(subject.to_owned(), number));
+        match self.caller.sees(subject) || self.versions(subject, true).any(|it| sees(it.0)) {
+            true => Ok(()),
+            false => self.caller.require(Describe, subject).map_err(Error::unless_stale),
+        }
+    }
+}
+
+impl Call<'_> {
     /// The first of `candidates` that is equal to `wanted`. The same text needs no parsing.
     pub(super) fn find<'a, T: Copy>(
         &self,
@@ -49,41 +109,92 @@ impl Call<'_> {
         if jobs.is_empty() { Ok(candidates.first().map(|it| it.0)) } else { Err(Stop::Needs(jobs)) }
     }
 
-    /// The newest version of `subject` that has the request's schema. A version that is not deleted
-    /// goes first.
-    pub(super) fn find_version(
-        &self,
+    /// The newest of these `versions` of `subject` that has the schema `wanted` with `contract`. One
+    /// that is not deleted goes first, and then one with exactly that contract.
+    pub(super) fn find_version<'a>(
+        &'a self,
         subject: &str,
-        with_deleted: bool,
-    ) -> Result<Option<(i32, &Version)>, Stop> {
-        // A user who sees a schema can look up its references, and nothing else of their subjects.
+        wanted: &Document,
+        contract: &Contract,
+        versions: impl DoubleEndedIterator<Item = (i32, &'a Version)>,
+    ) -> Result<Option<(i32, &'a Version)>, Stop> {
         let sees_subject = self.caller.sees(subject);
         let is_seen = |it: &(i32, &Version)| {
             sees_subject || self.caller.sees_version(self.store, &(subject.to_owned(), it.0))
         };
-        let mut seen = Vec::from_iter(self.versions(subject, with_deleted).rev().filter(is_seen));
-        seen.sort_by_key(|it| it.1.is_deleted);
-        let candidates = seen.iter().map(|it| (*it, self.store.meaning(subject, it.1)));
-        let found = match seen.is_empty() {
-            true => None,
-            false => self.find(&self.submitted(subject)?, candidates)?,
-        };
-        if found.is_none() {
-            self.caller.require(Describe, subject).map_err(Error::unless_stale)?;
-        }
-        Ok(found)
+        let has_contract = |it: &(i32, &Version)| contract.finds(it.1.schema.contract(), it.0);
+        let mut seen = Vec::from_iter(versions.rev().filter(has_contract).filter(is_seen));
+        seen.sort_by_key(|it| (it.1.is_deleted, it.1.schema.contract() != contract));
+        self.find(wanted, seen.iter().map(|it| (*it, self.store.meaning(subject, it.1))))
     }
 
+    /// A subject without a context is also looked for in the other contexts.
     pub(super) fn look_up(&self, subject: &str) -> Decision {
-        let with_deleted = self.request.flag("deleted");
-        match self.find_version(subject, with_deleted)? {
-            Some(found) => Ok(self.shown_version(subject, found)?.into()),
-            None if self.versions(subject, with_deleted).next().is_none() => {
-                Err(Error::no_subject(subject).into())
+        self.request.submission()?;
+        let own = self.look_up_in(subject);
+        if matches!(own, Ok(None) | Err(Stop::Refused(_))) {
+            for namesake in self.store.namesakes(subject) {
+                match self.look_up_in(namesake) {
+                    Ok(Some(found)) => return Ok(self.shown_version(namesake, found)?.into()),
+                    Err(Stop::Needs(jobs)) => return Err(Stop::Needs(jobs)),
+                    Ok(None) | Err(Stop::Refused(_)) => {}
+                }
             }
-            None => Err(Error::new(SCHEMA_NOT_FOUND, "Schema not found").into()),
+        }
+        match own? {
+            Some(found) => Ok(self.shown_version(subject, found)?.into()),
+            None => Err(self.no_such_schema(subject).into()),
         }
     }
+
+    pub(super) fn no_such_schema(&self, subject: &str) -> Error {
+        if let Err(denial) = self.caller.require(Describe, subject) {
+            return denial.unless_stale();
+        }
+        match self.versions(subject, self.request.flag("deleted")).next() {
+            Some(_) => Error::new(SCHEMA_NOT_FOUND, "Schema not found"),
+            None => Error::no_subject(subject),
+        }
+    }
+
+    fn look_up_in(&self, subject: &str) -> Result<Option<(i32, &Version)>, Stop> {
+        self.require_some_version(subject)?;
+        if self.versions(subject, self.request.flag("deleted")).next().is_none() {
+            return Ok(None);
+        }
+        let given = self.submitted(subject, &self.request.submission()?.schema)?;
+        let found = self.look_up_as(subject, &self.normalized(subject, &given)?)?;
+        if found.is_some() || !self.normalizes(subject) {
+            return Ok(found);
+        }
+        // It may have been stored as it is. Normalizing moves the entries of maps, though, and the
+        // client numbers its messages by the normal form.
+        Ok(self.look_up_as(subject, &given)?.filter(|it| !may_have_maps(&it.1.schema)))
+    }
+
+    /// With the request's metadata and rules, or else with those that a registration would give.
+    fn look_up_as(
+        &self,
+        subject: &str,
+        wanted: &Document,
+    ) -> Result<Option<(i32, &Version)>, Stop> {
+        let versions = || self.versions(subject, self.request.flag("deleted"));
+        let given = wanted.schema.contract();
+        if let Some(found) = self.find_version(subject, wanted, given, versions())? {
+            return Ok(Some(found));
+        }
+        let mut merged = self.merged(subject, given)?;
+        if merged.is_numbered() && !given.is_numbered() {
+            merged = merged.numbered(None);
+        }
+        self.find_version(subject, wanted, &merged, versions())
+    }
+}
+
+fn may_have_maps(schema: &Schema) -> bool {
+    let mut after = schema.text().split("map").skip(1);
+    schema.kind() == PROTOBUF
+        && after.any(|it| it.trim_start().starts_with('<') || it.starts_with("_entry"))
 }
 
 /// Whether `text` may have names that are all of `words`. This spares the worker nearly all stored

@@ -1,14 +1,19 @@
 //! Decides each request of Confluent's API on the state that has been read. It does no I/O.
 
 mod compatibility;
+mod contexts;
 mod delete;
 mod find;
+mod import;
+mod modes;
 mod read;
 mod register;
 mod settings;
 
-use std::collections::BTreeSet;
-
+use millrace_engine::{
+    meta::{REGISTRY_LEVEL, REGISTRY_RULES_LEVEL},
+    shard::schema_log::{OTHER_REGISTRY_GROUP, Position},
+};
 use serde_json::{Value, json};
 
 pub(super) use self::compatibility::level_of;
@@ -16,10 +21,11 @@ use super::{
     caller::Caller,
     error::{Error, INVALID_SUBJECT, INVALID_VERSION, VERSION_NOT_FOUND},
     jobs::{Evidence, Stop},
-    record::{IDS_SUBJECT, Record, Setting, context_of},
+    record::Record,
     request::Request,
     schema::TYPES,
     store::{Store, Version},
+    subject::{IDS_NAME, name_of},
 };
 use crate::limits::SUBJECT_BYTES;
 
@@ -28,13 +34,27 @@ use crate::limits::SUBJECT_BYTES;
 pub(super) struct Answer {
     pub(super) body: String,
     pub(super) records: Vec<Record>,
-    /// The highest version that it deletes.
-    pub(super) deletes: Option<i32>,
+    /// The highest version that it adds or deletes.
+    pub(super) changes: Option<i32>,
+    /// The protocol level that the cluster needs for its records.
+    pub(super) level: u16,
+    /// Whether a subject in another context, which this node has not read yet, would change it.
+    pub(super) is_tentative: bool,
 }
 
 impl Answer {
     fn after(records: Vec<Record>, body: &Value) -> Self {
-        Self { body: body.to_string(), records, deletes: None }
+        Self { records, ..Self::of_text(body.to_string()) }
+    }
+
+    fn of_text(body: impl Into<String>) -> Self {
+        let level = REGISTRY_LEVEL;
+        Self { body: body.into(), records: Vec::new(), changes: None, level, is_tentative: false }
+    }
+
+    /// For records that a node of 0.7.0 would read, and then not apply.
+    fn gated_if(self, is_new_feature: bool) -> Self {
+        Self { level: if is_new_feature { REGISTRY_RULES_LEVEL } else { self.level }, ..self }
     }
 }
 
@@ -46,26 +66,18 @@ impl From<Value> for Answer {
 
 pub(super) type Decision = Result<Answer, Stop>;
 
-/// The topic may have lost records for which the IDs have not jumped yet.
-#[derive(Clone, Debug)]
-pub(super) struct Gap {
-    pub(super) loss: super::store::Loss,
-    /// The IDs to skip.
-    pub(super) ids: i32,
-}
-
 /// All that a decision depends on.
 pub(super) struct Call<'a> {
     pub(super) store: &'a Store,
-    pub(super) gap: Option<Gap>,
+    pub(super) position: Position,
     /// The memory beyond which nothing more is registered.
     pub(super) bytes_max: u64,
     pub(super) caller: &'a Caller,
     pub(super) request: &'a Request,
     pub(super) evidence: &'a Evidence,
-    /// The highest version that an attempt with an unknown outcome has deleted. Another attempt
-    /// must not choose other versions.
-    pub(super) deleted: Option<i32>,
+    /// The highest version that an attempt with an unknown outcome has added or deleted. Another
+    /// attempt must not choose other versions.
+    pub(super) changed: Option<i32>,
 }
 
 /// Whether the node must read the topic before it decides `request`. A known ID never changes its
@@ -82,16 +94,31 @@ pub(super) fn needs_latest(request: &Request) -> bool {
 impl Call<'_> {
     pub(super) fn decide(&self) -> Decision {
         let path = Vec::from_iter(self.request.path.iter().map(String::as_str));
-        match (self.request.method.as_str(), &path[..]) {
-            ("GET", []) => Ok(json!({}).into()),
-            ("GET", ["contexts"]) => Ok(self.contexts().into()),
+        let method = self.request.method.as_str();
+        match &path[..] {
+            [] if method == "GET" => Ok(json!({}).into()),
+            ["v1", "metadata", what] if method == "GET" => self.about_server(what),
+            ["subjects", _, "provenance"] => Err(unknown_path()),
+            ["subjects" | "schemas" | "compatibility" | "config" | "mode" | "contexts", ..] => {
+                self.request.check_parameters()?;
+                self.route(method, &path)
+            }
+            _ => Err(unknown_path()),
+        }
+    }
+
+    fn route(&self, method: &str, path: &[&str]) -> Decision {
+        match (method, path) {
+            ("GET", ["contexts"]) => Ok(self.list_contexts().into()),
+            ("DELETE", ["contexts", _]) => self.delete_context(),
             ("GET", ["subjects"]) => Ok(self.list_subjects().into()),
             (method, ["subjects", subject, rest @ ..]) => {
-                self.of_subject(method, checked(subject)?, rest)
+                self.of_subject(method, &self.subject(subject)?, rest)
             }
             ("GET", ["schemas"]) => self.list_schemas(),
             ("GET", ["schemas", "types"]) => Ok(json!(TYPES).into()),
             ("GET", ["schemas", "guids", guid]) => self.schema_by_guid(guid),
+            ("GET", ["schemas", "guids", guid, "ids"]) => self.ids_of_guid(guid),
             ("GET", ["schemas", "ids", id]) => self.schema_by_id(id),
             ("GET", ["schemas", "ids", id, "schema"]) => self.text_by_id(id),
             ("GET", ["schemas", "ids", id, "subjects"]) => self.subjects_of_id(id),
@@ -99,20 +126,37 @@ impl Call<'_> {
             ("POST", ["compatibility", "subjects", subject, "versions", version @ ..])
                 if version.len() <= 1 =>
             {
-                self.test_compatibility(checked(subject)?, version.first().copied())
+                self.test_compatibility(&self.subject(subject)?, version.first().copied())
             }
-            (method, [name @ ("config" | "mode"), subject @ ..]) if subject.len() <= 1 => {
-                let setting = if *name == "mode" { Setting::Mode } else { Setting::Config };
-                let subject = subject.first().map(|it| checked(it)).transpose()?;
-                match method {
-                    "GET" => self.get_setting(setting, subject),
-                    "PUT" => self.put_setting(setting, subject),
-                    "DELETE" => self.delete_setting(setting, subject),
+            (method, [name @ ("config" | "mode"), scope @ ..]) if scope.len() <= 1 => {
+                let scope = self.request.qualified(scope.first().copied().unwrap_or_default());
+                let scope = if scope.is_empty() { "" } else { checked(&scope)? };
+                match (method, *name) {
+                    ("GET", "config") => self.get_config(scope),
+                    ("PUT", "config") => self.put_config(scope),
+                    ("DELETE", "config") => self.delete_config(scope),
+                    ("GET", _) => self.get_mode(scope),
+                    ("PUT", _) => self.put_mode(scope),
+                    ("DELETE", _) => self.delete_mode(scope),
                     _ => Err(Error::new(405, "HTTP 405 Method Not Allowed").into()),
                 }
             }
             _ => Err(unknown_path()),
         }
+    }
+
+    /// The subject that a path means. All later checks of permissions are about that one.
+    fn subject(&self, text: &str) -> Result<String, Error> {
+        let subject = self.request.qualified(text);
+        checked(&subject)?;
+        let subject = self.unaliased(subject);
+        checked(&subject)?;
+        Ok(subject)
+    }
+
+    /// A user who does not see an alias does not learn of its target.
+    fn unaliased(&self, subject: String) -> String {
+        self.store.aliased(&subject).filter(|_| self.caller.sees(&subject)).unwrap_or(subject)
     }
 
     fn of_subject(&self, method: &str, subject: &str, path: &[&str]) -> Decision {
@@ -130,10 +174,19 @@ impl Call<'_> {
         }
     }
 
-    fn contexts(&self) -> Value {
-        let subjects = self.store.subjects().map(|it| it.0).filter(|it| self.caller.sees(it));
-        let named = subjects.map(|it| context_of(it).trim_matches(':')).filter(|it| !it.is_empty());
-        self.request.page(BTreeSet::from_iter(named.chain(["."])).into_iter()).collect()
+    fn about_server(&self, what: &str) -> Decision {
+        Ok(Answer::from(match what {
+            "id" => {
+                let clusters = json!({
+                    "kafka-cluster": self.caller.cluster_id(),
+                    "schema-registry-cluster": OTHER_REGISTRY_GROUP,
+                });
+                json!({ "scope": { "path": [], "clusters": clusters } })
+            }
+            "version" => json!({ "version": env!("CARGO_PKG_VERSION"), "commitId": "millrace" }),
+            "deployment" => json!({ "attributes": [] }),
+            _ => return Err(unknown_path()),
+        }))
     }
 
     /// The versions of a subject, oldest first.
@@ -176,10 +229,10 @@ fn parse_version(text: &str) -> Result<Option<i32>, Error> {
     }
 }
 
-/// The subject without the prefix of the default context.
+/// `subject`, if it is a valid name.
 fn checked(subject: &str) -> Result<&str, Error> {
-    let subject = subject.strip_prefix(":.:").unwrap_or(subject);
-    let is_reserved = ["", IDS_SUBJECT, "__GLOBAL", "__EMPTY"].contains(&subject);
+    let is_reserved =
+        subject.is_empty() || [IDS_NAME, "__GLOBAL", "__EMPTY"].contains(&name_of(subject));
     if is_reserved || subject.len() > SUBJECT_BYTES || subject.contains(char::is_control) {
         let message = format!(
             "{subject:.100?} is not a valid subject. A name has up to {SUBJECT_BYTES} bytes and no \

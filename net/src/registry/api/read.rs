@@ -1,6 +1,9 @@
 //! The requests that read subjects, versions and IDs.
 
-use std::{collections::BTreeSet, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 use millrace_engine::acl::Operation::Describe;
 use serde_json::{Value, json};
@@ -11,25 +14,29 @@ use crate::{
     limits::{REGISTRY_RESPONSE_BYTES, REGISTRY_SCHEMA_ROWS},
     registry::{
         error::{Error, SCHEMA_NOT_FOUND},
-        jobs::{Document, Stop, Task},
-        record::context_of,
-        schema::{PROTOBUF, Schema, parse_guid},
-        store::{Place, Registered, Version},
+        jobs::{Document, Job, Stop, Task},
+        record::Setting,
+        schema::{AVRO, PROTOBUF, Reference, Schema, parse_guid},
+        store::{Place, Registered, Version, target_of},
+        subject::{ANY_CONTEXT, context_label, context_of, name_of},
     },
 };
 
+/// Whether `subject` starts with `prefix`, in the context that this names or in any.
+fn has_prefix(subject: &str, prefix: &str) -> bool {
+    match prefix.strip_prefix(ANY_CONTEXT) {
+        Some(prefix) => name_of(subject).starts_with(prefix),
+        None => subject.starts_with(prefix) && context_of(subject) == context_of(prefix),
+    }
+}
+
 // Subjects and their versions.
 impl Call<'_> {
-    /// The subjects that the user sees, and that have the prefix which the request names.
-    fn selected_subjects(&self) -> impl Iterator<Item = &str> {
-        let prefix = self.request.parameter("subjectPrefix");
-        let in_any_context = prefix.strip_prefix(":*:");
-        let prefix = prefix.strip_prefix(":.:").unwrap_or(prefix);
-        let is_selected = move |subject: &&str| match in_any_context {
-            Some(prefix) => subject[context_of(subject).len()..].starts_with(prefix),
-            None => subject.starts_with(prefix),
-        };
-        self.store.subjects().map(|it| it.0).filter(is_selected).filter(|it| self.caller.sees(it))
+    /// The subjects that the user sees, and that have `prefix`.
+    fn selected_subjects<'a>(&'a self, prefix: &'a str) -> impl Iterator<Item = &'a str> {
+        let from = if prefix.starts_with(ANY_CONTEXT) { "" } else { prefix };
+        let subjects = self.store.subjects_from(from).map(|it| it.0);
+        subjects.filter(move |it| has_prefix(it, prefix) && self.caller.sees(it))
     }
 
     /// Whether the parameters `deleted` and `deletedOnly` select something in this state.
@@ -40,74 +47,126 @@ impl Call<'_> {
         }
     }
 
+    /// Without a prefix and a context, it lists the subjects of all contexts.
     pub(super) fn list_subjects(&self) -> Value {
+        let default = if self.request.context.is_some() { "" } else { ANY_CONTEXT };
+        let prefix = self.request.values("subjectPrefix").next().unwrap_or(default);
+        let prefix = self.request.qualified(prefix);
         let is_shown = |it: &&str| self.shows(self.versions(it, false).next_back().is_none());
-        self.request.page(self.selected_subjects().filter(is_shown)).collect()
+        self.request.page(self.selected_subjects(&prefix).filter(is_shown)).collect()
+    }
+
+    /// With `aliases`, the aliases that have `prefix` by their targets, as far as the user sees both.
+    fn selected_aliases(&self, prefix: &str) -> BTreeMap<String, Vec<&str>> {
+        let mut aliases = BTreeMap::<_, Vec<_>>::new();
+        if self.request.flag("aliases") {
+            let scopes = self.store.settings_from(Setting::Config, "");
+            for alias in scopes.filter(|it| has_prefix(it, prefix) && self.caller.sees(it)) {
+                if let Some(target) = self.store.aliased(alias).filter(|it| self.caller.sees(it)) {
+                    aliases.entry(target).or_default().push(alias);
+                }
+            }
+        }
+        aliases
     }
 
     pub(super) fn list_schemas(&self) -> Decision {
+        let prefix = self.request.qualified(self.request.parameter("subjectPrefix"));
+        let aliases = self.selected_aliases(&prefix);
+        let subjects = self.selected_subjects(&prefix).chain(aliases.keys().map(String::as_str));
         let count = if self.request.flag("latestOnly") { 1 } else { usize::MAX };
-        let all = self.selected_subjects().flat_map(|subject| {
+        let all = BTreeSet::from_iter(subjects).into_iter().flat_map(|subject| {
             let shown = self.versions(subject, true).rev().filter(|it| self.shows(it.1.is_deleted));
             Vec::from_iter(shown.take(count)).into_iter().rev().map(move |it| (subject, it))
         });
+        let rule = self.request.parameter("ruleType");
+        let all =
+            all.filter(|(_, it)| rule.is_empty() || it.1.schema.contract().has_rule_of_type(rule));
         let rows = Vec::from_iter(self.request.page(all).take(REGISTRY_SCHEMA_ROWS));
-        let bytes: usize = rows.iter().map(|(_, it)| it.1.schema.text().len()).sum();
+        let schemas = rows.iter().map(|(_, it)| &it.1.schema);
+        let bytes: usize = schemas.map(|it| it.text().len() + it.contract().bytes()).sum();
         if bytes > REGISTRY_RESPONSE_BYTES / 2 {
             let message = "These schemas are too large for one response. Pass a lower limit.";
             return Err(Error::new(400, message).into());
         }
-        let shown = rows.into_iter().map(|(subject, it)| self.shown_version(subject, it));
+        let shown = rows.into_iter().map(|(subject, it)| {
+            let mut shown = self.shown_version(subject, it)?;
+            aliases.get(subject).into_iter().for_each(|it| shown["aliases"] = json!(it));
+            Ok(shown)
+        });
         Ok(shown.collect::<Result<Value, Stop>>()?.into())
     }
 
     pub(super) fn list_versions(&self, subject: &str) -> Decision {
         self.caller.require(Describe, subject)?;
-        let shown = self.versions(subject, true).filter(|it| self.shows(it.1.is_deleted));
-        let numbers = Vec::from_iter(shown.map(|it| it.0));
-        if numbers.is_empty() {
+        let is_signed = self.request.flag("deletedAsNegative");
+        let with_deleted = is_signed || self.shows(true);
+        if self.versions(subject, with_deleted).next().is_none() {
             return Err(Error::no_subject(subject).into());
         }
-        Ok(Value::from_iter(self.request.page(numbers.into_iter())).into())
+        let shown =
+            self.versions(subject, true).filter(|it| is_signed || self.shows(it.1.is_deleted));
+        let signed = |(number, it): (i32, &Version)| match is_signed && it.is_deleted {
+            true => number.saturating_neg(),
+            false => number,
+        };
+        Ok(Value::from_iter(self.request.page(shown.map(signed))).into())
     }
 
-    fn readable_version(&self, subject: &str, text: &str) -> Result<(i32, &Version), Error> {
-        let with_deleted = self.request.flag("deleted");
-        match parse_version(text)? {
-            Some(number) => self.caller.require_version(self.store, &(subject.into(), number))?,
-            None => self.caller.require(Describe, subject)?,
-        }
-        self.named_version(subject, text, with_deleted)
+    /// The version with its subject. One without a context is also looked for in the other contexts.
+    fn readable_version<'a>(
+        &'a self,
+        subject: &'a str,
+        text: &str,
+        with_deleted: bool,
+    ) -> Result<(&'a str, (i32, &'a Version)), Error> {
+        let number = parse_version(text)?;
+        let read = |subject: &'a str| {
+            match number {
+                Some(it) => self.caller.require_version(self.store, &(subject.into(), it))?,
+                None => self.caller.require(Describe, subject)?,
+            }
+            Ok((subject, self.named_version(subject, text, with_deleted)?))
+        };
+        let elsewhere = || self.store.namesakes(subject).find_map(|it| read(it).ok());
+        read(subject).or_else(|error: Error| elsewhere().ok_or(error))
     }
 
     pub(super) fn get_version(&self, subject: &str, text: &str) -> Decision {
-        Ok(self.shown_version(subject, self.readable_version(subject, text)?)?.into())
+        let (subject, found) =
+            self.readable_version(subject, text, self.request.flag("deleted"))?;
+        Ok(self.shown_version(subject, found)?.into())
     }
 
     pub(super) fn text_of_version(&self, subject: &str, text: &str) -> Decision {
-        let (_, version) = self.readable_version(subject, text)?;
-        Ok(bare(self.text(subject, &version.schema)?))
+        let (subject, found) =
+            self.readable_version(subject, text, self.request.flag("deleted"))?;
+        Ok(Answer::of_text(self.text(subject, &found.1.schema)?))
     }
 
     pub(super) fn referenced_by(&self, subject: &str, text: &str) -> Decision {
         self.caller.require(Describe, subject)?;
-        let place = (subject.to_owned(), self.named_version(subject, text, true)?.0);
+        let with_deleted = self.request.flag("deleted") || parse_version(text)?.is_some();
+        let (subject, found) = self.readable_version(subject, text, with_deleted)?;
+        let place = (subject.to_owned(), found.0);
         let seen = self.store.referrers(&place).filter(|it| self.caller.sees(&it.0));
-        let live = seen.filter_map(|it| self.store.version(it)).filter(|it| !it.is_deleted);
+        let live =
+            seen.filter_map(|it| self.store.version(it)).filter(|it| self.shows(it.is_deleted));
         let ids = BTreeSet::from_iter(live.map(|it| it.id));
         Ok(Value::from_iter(self.request.page(ids.into_iter())).into())
     }
 
-    /// The latest version whose metadata, which another registry has stored, has these properties.
+    /// The latest version whose metadata has these properties.
     pub(super) fn latest_with_metadata(&self, subject: &str) -> Decision {
         self.caller.require(Describe, subject)?;
         let has_all = |(_, version): &(i32, &Version)| {
             let mut wanted = self.request.values("key").zip(self.request.values("value"));
-            let metadata = version.schema.attached("metadata");
-            metadata.is_some_and(|it| wanted.all(|(key, value)| it["properties"][key] == value))
+            let contract = version.schema.contract();
+            contract.metadata.is_some()
+                && wanted.all(|(key, value)| contract.property(key) == Some(value))
         };
         let found = self.versions(subject, self.request.flag("deleted")).rfind(has_all);
-        let found = found.ok_or_else(|| Error::new(SCHEMA_NOT_FOUND, "Schema not found"))?;
+        let found = found.ok_or_else(|| self.no_such_schema(subject))?;
         Ok(self.shown_version(subject, found)?.into())
     }
 
@@ -120,67 +179,121 @@ impl Call<'_> {
         shown["subject"] = subject.into();
         shown["version"] = number.into();
         shown["id"] = version.id.into();
+        self.add_state(&mut shown, version);
         Ok(shown)
     }
 
-    fn shown(&self, subject: &str, schema: &Arc<Schema>) -> Result<Value, Stop> {
-        Ok(self.with_guid(schema.shown(self.text(subject, schema)?), schema))
+    fn add_state(&self, shown: &mut Value, version: &Version) {
+        if self.request.is_tolerant {
+            shown["deleted"] = version.is_deleted.into();
+            version.timestamp_ms.into_iter().for_each(|it| shown["ts"] = it.into());
+        }
     }
 
     /// Clients that can put a GUID into a record's header also accept unknown fields.
-    pub(super) fn with_guid(&self, mut shown: Value, schema: &Schema) -> Value {
+    fn shown(&self, subject: &str, schema: &Arc<Schema>) -> Result<Value, Stop> {
+        let mut shown = schema.shown(self.text(subject, schema)?);
         if self.request.is_tolerant {
             shown["guid"] = SchemaId::Guid(schema.guid()).to_string().into();
+            shown["schemaType"] = schema.kind().into();
         }
-        shown
+        if !schema.references().is_empty() && !self.request.parameter("referenceFormat").is_empty()
+        {
+            let qualified =
+                |it: &Reference| Reference { subject: target_of(subject, it).0, ..it.clone() };
+            shown["references"] = json!(Vec::from_iter(schema.references().iter().map(qualified)));
+        }
+        Ok(shown)
     }
 
-    /// The stored text, or with `format=serialized` the descriptor of a Protobuf schema.
+    /// The stored text, or the form that `format` names. Clients ask before they know the type.
     fn text<'a>(&'a self, subject: &str, schema: &'a Arc<Schema>) -> Result<&'a str, Stop> {
-        let format = self.request.parameter("format");
-        if schema.kind() != PROTOBUF || !format.eq_ignore_ascii_case("serialized") {
-            return Ok(schema.text());
+        let format = self.request.parameter("format").to_ascii_lowercase();
+        match (schema.kind(), format.as_str()) {
+            (AVRO, "resolved") | (PROTOBUF, "serialized" | "ignore_extensions") => {
+                let document = Document::resolve(self.store, subject, schema)?;
+                let job = Job::new(Task::Format, &[&document]).with_data(&format);
+                Ok(&self.evidence.of_job(job)?.text)
+            }
+            _ => Ok(schema.text()),
         }
-        let document = Document::resolve(self.store, subject, schema)?;
-        Ok(&self.evidence.of(Task::Serialize, &document)?.text)
     }
+}
+
+/// What a request for an ID has found.
+struct Found<'a> {
+    registered: &'a Registered,
+    /// The version of the request's subject that has the ID.
+    holder: Option<Place>,
+    /// See [`Answer::is_tentative`].
+    is_tentative: bool,
 }
 
 // IDs and GUIDs.
 impl Call<'_> {
-    /// The parameter `subject` says in which context the ID is.
-    fn registered(&self, text: &str) -> Result<&Registered, Error> {
+    /// The parameter `subject` says in which context the ID is. If it names none, that is the
+    /// context in which such a subject has the ID, or else the default one.
+    fn registered(&self, text: &str) -> Result<Found<'_>, Error> {
         let unknown = || Error::new(SCHEMA_NOT_FOUND, format!("Schema {text} not found"));
         let id = text.parse().map_err(|_| Error::new(404, "HTTP 404 Not Found"))?;
-        let context = context_of(self.request.parameter("subject"));
-        let found = self.store.registered(context, id).ok_or_else(unknown)?;
-        self.caller.require_id(self.store, id, found).map(|()| found)
+        let subject = self.request.qualified(self.request.parameter("subject"));
+        let subject = self.unaliased(subject.trim_start_matches(ANY_CONTEXT).to_owned());
+        let holder = self.store.holder_of(&subject, id).filter(|_| !subject.is_empty());
+        let context = context_of(holder.map_or(&subject, |it| it.0));
+        let registered = self.store.registered(context, id).ok_or_else(unknown)?;
+        self.caller.require_id(self.store, id, registered)?;
+        Ok(Found {
+            registered,
+            is_tentative: holder.is_none() && !subject.is_empty() && context.is_empty(),
+            holder: holder.map(|it| (it.0.to_owned(), it.1)),
+        })
     }
 
     pub(super) fn schema_by_id(&self, id: &str) -> Decision {
-        let found = self.registered(id)?;
-        let mut shown = self.shown(&found.places[0].0, &found.schema)?;
-        if self.request.flag("fetchMaxId") {
-            shown["maxId"] = self.store.highest_id().into();
+        let Found { registered, holder, is_tentative } = self.registered(id)?;
+        let first = &registered.places[0];
+        let mut shown = self.shown(&first.0, &registered.schema)?;
+        let holder = holder.filter(|it| self.request.is_tolerant && self.caller.sees(&it.0));
+        if let Some((subject, version)) = &holder {
+            shown["subject"] = subject.as_str().into();
+            shown["version"] = (*version).into();
         }
-        Ok(shown.into())
+        if let Some(version) = self.store.version(holder.as_ref().unwrap_or(first)) {
+            self.add_state(&mut shown, version);
+        }
+        if self.request.flag("fetchMaxId") {
+            shown["maxId"] = self.store.context(context_of(&first.0)).highest_id.into();
+        }
+        Ok(Answer { is_tentative, ..shown.into() })
     }
 
     pub(super) fn text_by_id(&self, id: &str) -> Decision {
-        let found = self.registered(id)?;
-        Ok(bare(self.text(&found.places[0].0, &found.schema)?))
+        let Found { registered, is_tentative, .. } = self.registered(id)?;
+        let text = self.text(&registered.places[0].0, &registered.schema)?;
+        Ok(Answer { is_tentative, ..Answer::of_text(text) })
+    }
+
+    /// The IDs with this GUID that the user sees. It fails if there are only others.
+    fn with_guid(&self, text: &str) -> Result<Vec<(&str, i32, &Registered)>, Error> {
+        let guid = parse_guid(text).ok_or_else(|| Error::new(404, "HTTP 404 Not Found"))?;
+        let mut ids = self.store.ids_of_guid(guid);
+        let mut denial = None;
+        ids.retain(|it| {
+            self.caller.require_id(self.store, it.1, it.2).map_err(|it| denial = Some(it)).is_ok()
+        });
+        denial.filter(|_| ids.is_empty()).map_or(Ok(ids), Err)
     }
 
     pub(super) fn schema_by_guid(&self, text: &str) -> Decision {
-        let mut refusal = Error::new(SCHEMA_NOT_FOUND, format!("Schema {text} not found"));
-        let guid = parse_guid(text).ok_or_else(|| Error::new(404, "HTTP 404 Not Found"))?;
-        for (_, id, found) in self.store.ids().filter(|it| it.2.schema.guid() == guid) {
-            match self.caller.require_id(self.store, id, found) {
-                Ok(()) => return Ok(self.shown(&found.places[0].0, &found.schema)?.into()),
-                Err(denial) => refusal = denial,
-            }
-        }
-        Err(refusal.into())
+        let unknown = || Error::new(SCHEMA_NOT_FOUND, format!("Schema {text} not found"));
+        let (_, _, found) = *self.with_guid(text)?.first().ok_or_else(unknown)?;
+        Ok(self.shown(&found.places[0].0, &found.schema)?.into())
+    }
+
+    pub(super) fn ids_of_guid(&self, text: &str) -> Decision {
+        let ids = self.with_guid(text)?.into_iter();
+        Ok(Value::from_iter(ids.map(|it| json!({ "context": context_label(it.0), "id": it.1 })))
+            .into())
     }
 
     fn places_of_id(&self, id: &str) -> Result<BTreeSet<&Place>, Error> {
@@ -188,7 +301,7 @@ impl Call<'_> {
             self.store.version(place).is_some_and(|it| self.shows(it.is_deleted))
                 && self.caller.sees_version(self.store, place)
         };
-        Ok(self.registered(id)?.places.iter().filter(is_shown).collect())
+        Ok(self.registered(id)?.registered.places.iter().filter(is_shown).collect())
     }
 
     pub(super) fn subjects_of_id(&self, id: &str) -> Decision {
@@ -200,9 +313,4 @@ impl Call<'_> {
         let places = self.request.page(self.places_of_id(id)?.into_iter());
         Ok(Value::from_iter(places.map(|it| json!({ "subject": it.0, "version": it.1 }))).into())
     }
-}
-
-/// A response that is only the text of a schema.
-fn bare(text: &str) -> Answer {
-    Answer { body: text.to_owned(), records: Vec::new(), deletes: None }
 }

@@ -1,45 +1,46 @@
-//! Registers a schema, or imports one with its ID.
+//! Registers a schema, with the metadata and the rules that it inherits.
 
 use std::sync::Arc;
 
-use millrace_engine::acl::Operation::Write;
+use millrace_engine::acl::Operation::{AlterConfigs, Write};
 use serde_json::{Value, json};
 
-use super::{Answer, Call, Decision, settings::IMPORT};
+use super::{Answer, Call, Decision};
 use crate::{
-    limits::{REGISTRY_VERSIONS, SCHEMA_BYTES},
+    limits::{REGISTRY_ID_JUMP, REGISTRY_VERSIONS, SCHEMA_BYTES},
     registry::{
-        error::{Error, INCOMPATIBLE, INVALID_SCHEMA, NOT_PERMITTED, SCHEMA_TOO_LARGE},
+        error::{
+            Error, INCOMPATIBLE, INVALID_SCHEMA, INVALID_SUBJECT, NOT_PERMITTED, SCHEMA_TOO_LARGE,
+        },
         jobs::{Document, Stop, Task, missing},
-        record::{Record, context_of},
+        record::Record,
         schema::Schema,
-        store::{Version, ids_record, target_of},
+        store::{Loss, Version, ids_record, target_of},
+        subject::{ANY_CONTEXT, GLOBAL, context_of, name_of},
     },
 };
 
-fn not_permitted(message: impl Into<String>) -> Stop {
+pub(super) fn not_permitted(message: impl Into<String>) -> Stop {
     Error::new(NOT_PERMITTED, message).into()
 }
 
 impl Call<'_> {
     pub(super) fn register(&self, subject: &str) -> Decision {
-        if let Some(field) = self.request.body.unsupported() {
-            let message = format!("This registry has no metadata or rules. Leave out {field}.");
-            return Err(not_permitted(message));
-        }
-        let is_import = self.mode(subject) == IMPORT;
-        let id = self.request.body.id.filter(|id| *id > 0 || *id == 0 && is_import);
+        let is_import = self.is_importing(subject);
+        let id = self.request.submission()?.id.filter(|id| *id > 0 || is_import);
         if let Some(id) = id.filter(|_| is_import) {
             return self.import(subject, id);
         }
-        let known = self.find_version(subject, false)?;
-        if let Some(known) = known.filter(|it| id.is_none_or(|id| id == it.1.id)) {
-            return Ok(self.registered_as(known, Vec::new()));
+        self.require_some_version(subject)?;
+        let given = self.submitted(subject, &self.completed(subject)?)?;
+        let new = self.normalized(subject, &given)?;
+        if let Some(known) = self.find_registered(subject, &new, id)? {
+            return self.registered_as(subject, known);
         }
         self.caller.require(Write, subject)?;
         self.check_new(subject)?;
         match (is_import, id) {
-            (false, None) => self.add_version(subject),
+            (false, None) => self.add_version(subject, &given, &new),
             (true, _) => Err(not_permitted(format!(
                 "Subject '{subject}' is in IMPORT mode, in which a new schema needs an id."
             ))),
@@ -49,25 +50,84 @@ impl Call<'_> {
         }
     }
 
-    fn check_new(&self, subject: &str) -> Result<(), Stop> {
-        self.check_writable(Some(subject))?;
-        if !context_of(subject).is_empty() {
-            return Err(not_permitted("This registry has no contexts. Use a plain subject."));
+    /// The request's schema. One without a text changes the metadata or the rules of the latest.
+    fn completed(&self, subject: &str) -> Result<Arc<Schema>, Error> {
+        let schema = &self.request.submission()?.schema;
+        let latest = self.versions(subject, false).next_back();
+        let is_partial = schema.text().is_empty() && !schema.contract().is_none();
+        match latest.filter(|_| is_partial && self.caller.sees(subject)) {
+            Some((_, it)) => Ok(Arc::new(it.schema.with_contract(schema.contract().clone()))),
+            None => Ok(schema.clone()),
         }
-        let (count, bytes) = (self.store.version_count(), self.store.bytes());
-        if count >= REGISTRY_VERSIONS || bytes >= self.bytes_max {
-            return Err(not_permitted(format!(
-                "The registry is full: it has {count} of {REGISTRY_VERSIONS} versions, in {} of {} \
-                 MiB. Delete versions permanently.",
-                bytes >> 20,
-                self.bytes_max >> 20
-            )));
-        }
-        Ok(())
     }
 
-    fn add_version(&self, subject: &str) -> Decision {
-        let new = self.submitted(subject)?;
+    /// The version that makes a new one needless.
+    fn find_registered(
+        &self,
+        subject: &str,
+        new: &Document,
+        id: Option<i32>,
+    ) -> Result<Option<(i32, &Version)>, Stop> {
+        let given = new.schema.contract();
+        let merged = self.merged(subject, given)?;
+        let unnumbered = || merged.clone().numbered(None);
+        if let Some(earlier) = self.changed {
+            let wanted = if merged.is_numbered() { unnumbered() } else { merged.clone() };
+            let versions = self.versions(subject, false).filter(|it| it.0 == earlier);
+            if let Some(found) = self.find_version(subject, new, &wanted, versions)? {
+                return Ok(Some(found));
+            }
+        }
+        let latest = self.versions(subject, false).next_back().map(|it| it.0);
+        let version = self.request.submission()?.version;
+        let is_meant = |it: &(i32, &Version)| match (id, version) {
+            (Some(id), _) => it.1.id == id,
+            (None, Some(-1)) => Some(it.0) == latest,
+            // A client that names the next version wants it to be new.
+            (None, version) => version.is_none(),
+        };
+        let meant = || self.versions(subject, false).filter(&is_meant);
+        // A version from before the defaults lacks them, and serializers must not go on with it.
+        if merged != *given
+            && !self.adds_to_contracts(subject)
+            && let Some(found) = self.find_version(subject, new, given, meant())?
+        {
+            return Ok(Some(found));
+        }
+        let is_number_inherited = merged.is_numbered() && !given.is_numbered();
+        let wanted = if is_number_inherited { unnumbered() } else { merged.clone() };
+        self.find_version(subject, new, &wanted, meant())
+    }
+
+    pub(super) fn check_new(&self, subject: &str) -> Result<(), Stop> {
+        let is_reserved = context_of(subject) == GLOBAL || subject.starts_with(ANY_CONTEXT);
+        if is_reserved || name_of(subject).is_empty() {
+            let message = format!(
+                "'{subject}' is not a valid subject. It needs a name, in a context other than \
+                 {GLOBAL} and {ANY_CONTEXT}"
+            );
+            return Err(Error::new(INVALID_SUBJECT, message).into());
+        }
+        self.check_writable(subject)?;
+        Ok(self.check_memory()?)
+    }
+
+    pub(super) fn check_memory(&self) -> Result<(), Error> {
+        let (count, bytes) = (self.store.version_count(), self.store.bytes());
+        if count < REGISTRY_VERSIONS && bytes < self.bytes_max {
+            return Ok(());
+        }
+        let message = format!(
+            "The registry is full: it has {count} of {REGISTRY_VERSIONS} versions, in {} of {} \
+             MiB. Delete versions permanently.",
+            bytes >> 20,
+            self.bytes_max >> 20
+        );
+        Err(Error::new(NOT_PERMITTED, message))
+    }
+
+    /// `new` is `given` after any normalization.
+    fn add_version(&self, subject: &str, given: &Document, new: &Document) -> Decision {
         for place in new.schema.references().iter().map(|it| target_of(subject, it)) {
             self.store
                 .version(&place)
@@ -75,113 +135,123 @@ impl Call<'_> {
                 .ok_or_else(|| missing(&place))?;
         }
         let number = self.next_version(subject)?;
-        if self.request.body.version.is_some_and(|it| it > 0 && it != number) {
+        let asked = self.request.submission()?.version;
+        if asked.is_some_and(|it| it > 0 && it != number) {
             let message = format!("The next version of subject '{subject}' is {number}.");
             return Err(Error::new(INVALID_SCHEMA, message).into());
         }
-        let latest = self.versions(subject, false).next_back();
-        if latest.is_some_and(|it| it.1.schema.attached("ruleSet").is_some()) {
-            return Err(not_permitted(format!(
-                "The latest version of subject '{subject}' has rules, which a new version would \
-                 lose, because this registry has none. Delete the subject, or use another one."
-            )));
+        let mut contract = self.merged(subject, new.schema.contract())?;
+        if asked.is_some() || contract.is_numbered() {
+            contract = contract.numbered(Some(number));
         }
-        let stored = self.to_store(&new)?;
-        self.evidence.of(Task::Validate, &new)?;
-        let problems = self.problems(subject, &new, &self.predecessors(subject))?;
-        if !problems.is_empty() {
-            let message = format!(
-                "Schema being registered is incompatible with an earlier schema for subject \
-                 '{subject}', whose compatibility level is {}. {}",
-                self.level(subject),
-                problems.join(" ")
-            );
-            return Err(Error::new(INCOMPATIBLE, message).into());
-        }
+        let new = &new.with(&Arc::new(new.schema.with_contract(contract)));
+        let stored = Self::sized(match self.normalizes(subject) {
+            true => new.schema.with_text(new.schema.text()),
+            false => new.schema.with_text(&self.evidence.of(Task::Identify, new)?.text),
+        })?;
+        self.validate(subject, given)?;
+        self.check_compatible(subject, new)?;
+        let context = context_of(subject);
         let mut records = Vec::new();
-        let version = match self.find_id(&new)? {
-            Some((id, schema)) => Version::new(id, schema.clone()),
-            None => Version::new(self.next_id(&mut records)?, stored),
+        let (id, schema) = match self.find_id(context, new)? {
+            Some((id, schema)) => (id, schema.clone()),
+            None => (self.next_id(context, &mut records)?, stored),
         };
-        records.push(version.record(subject, number, false));
-        Ok(self.registered_as((number, &version), records))
+        let version = Version::new(id, schema, self.request.arrival_ms);
+        self.store_version(subject, (number, &version), records)
     }
 
-    /// The ID that an equal schema has under any subject, even if that is soft-deleted.
-    fn find_id(&self, new: &Document) -> Result<Option<(i32, &Arc<Schema>)>, Stop> {
-        let is_plain = |it: &Schema| it.attached("metadata").or(it.attached("ruleSet")).is_none();
-        let all = self.store.ids().filter(|it| it.0.is_empty() && is_plain(&it.2.schema));
+    /// `force` skips the check, and so needs the permission that could turn it off.
+    fn check_compatible(&self, subject: &str, new: &Document) -> Result<(), Stop> {
+        if self.request.flag("force") {
+            return Ok(self.caller.require(AlterConfigs, subject)?);
+        }
+        let problems = self.problems(subject, new, self.versions(subject, false))?;
+        if problems.is_empty() {
+            return Ok(());
+        }
+        let message = format!(
+            "Schema being registered is incompatible with an earlier schema for subject \
+             '{subject}', whose compatibility level is {}. {}",
+            self.level(subject),
+            problems.join(" ")
+        );
+        Err(Error::new(INCOMPATIBLE, message).into())
+    }
+
+    /// The ID that an equal schema has under any subject of `context`, even a soft-deleted one.
+    fn find_id(&self, context: &str, new: &Document) -> Result<Option<(i32, &Arc<Schema>)>, Stop> {
+        let contract = new.schema.contract();
+        let all =
+            self.store.ids().filter(|it| it.0 == context && it.2.schema.contract() == contract);
         self.find(new, all.map(|(_, id, it)| ((id, &it.schema), &it.schema)))
     }
 
     /// After a loss of records, `records` gets the one that notes the jump.
-    fn next_id(&self, records: &mut Vec<Record>) -> Result<i32, Stop> {
-        let skipped = self.gap.as_ref().map_or(0, |gap| gap.ids);
-        let id = self.store.highest_id().checked_add(skipped + 1);
+    fn next_id(&self, context: &str, records: &mut Vec<Record>) -> Result<i32, Stop> {
+        let gap = self.gap(context);
+        let skipped = gap.as_ref().map_or(0, |it| it.1);
+        let id = self.store.context(context).highest_id.checked_add(skipped + 1);
         let id = id.ok_or_else(|| not_permitted("The registry has used up its IDs."))?;
-        records.extend(self.gap.as_ref().map(|gap| ids_record(id, Some(&gap.loss))));
+        records.extend(gap.map(|(loss, _)| ids_record(context, id, Some(&loss))));
         Ok(id)
     }
 
-    fn next_version(&self, subject: &str) -> Result<i32, Stop> {
+    /// A restored or mirrored topic may lack its last schemas, whose IDs are in records (rule 1).
+    /// This gives a loss for which the context's IDs have not jumped yet, and the IDs to skip. It
+    /// also holds for a new context, because all records of an old one can be among the lost.
+    fn gap(&self, context: &str) -> Option<(Loss, i32)> {
+        let loss = (self.position.topic()?.to_string(), self.position.epoch_of_loss()?);
+        let known = self.store.context(context).loss.as_ref();
+        if known.is_some_and(|known| known.0 == loss.0 && known.1 >= loss.1) {
+            return None;
+        }
+        Some((loss, REGISTRY_ID_JUMP * self.position.losses_since(known.map_or(0, |it| it.1))))
+    }
+
+    pub(super) fn next_version(&self, subject: &str) -> Result<i32, Stop> {
         let last = self.versions(subject, true).next_back().map_or(0, |it| it.0.max(0));
         last.checked_add(1).ok_or_else(|| not_permitted("The subject has used up its versions."))
     }
 
-    /// The schema with the text that the worker has chosen for it.
-    fn to_store(&self, new: &Document) -> Result<Arc<Schema>, Stop> {
-        let text = &self.evidence.of(Task::Identify, new)?.text;
-        let references = new.schema.references();
-        let bytes =
-            Value::from(text.as_str()).to_string().len() + json!(references).to_string().len();
+    /// `schema`, unless it is too large to store.
+    pub(super) fn sized(schema: Schema) -> Result<Arc<Schema>, Error> {
+        let bytes = Value::from(schema.text()).to_string().len()
+            + json!(schema.references()).to_string().len()
+            + schema.contract().bytes();
         if bytes > SCHEMA_BYTES {
             let message = format!(
                 "The schema takes {bytes} bytes as it is stored, and the limit is {SCHEMA_BYTES}. \
                  Move parts of it into references."
             );
-            return Err(Error::new(SCHEMA_TOO_LARGE, message).into());
+            return Err(Error::new(SCHEMA_TOO_LARGE, message));
         }
-        Ok(Arc::new(Schema::new(new.schema.kind(), text, references.to_vec())))
+        Ok(Arc::new(schema))
     }
 
-    /// Another registry has accepted the schema, so it is neither validated nor compared.
-    fn import(&self, subject: &str, id: i32) -> Decision {
-        self.caller.require_cluster()?;
-        let new = self.submitted(subject)?;
-        let schema = match self.store.registered(context_of(subject), id) {
-            Some(taken) if self.find(&new, [((), &taken.schema)].into_iter())?.is_some() => {
-                taken.schema.clone()
-            }
-            Some(_) => return Err(not_permitted(format!("ID {id} belongs to another schema."))),
-            None => self.to_store(&new)?,
-        };
-        let number = match self.request.body.version.filter(|it| *it > 0) {
-            Some(number) => number,
-            None => match self.versions(subject, false).rfind(|it| it.1.id == id) {
-                Some((number, _)) => number,
-                None => self.next_version(subject)?,
-            },
-        };
-        match self.store.versions(subject).get(&number) {
-            Some(known) if known.id == id => Ok(self.registered_as((number, known), Vec::new())),
-            Some(other) => Err(not_permitted(format!(
-                "Version {number} of subject '{subject}' exists, and has the ID {}.",
-                other.id
-            ))),
-            None => {
-                self.check_new(subject)?;
-                let version = Version::new(id, schema);
-                let records = vec![version.record(subject, number, false)];
-                Ok(self.registered_as((number, &version), records))
-            }
-        }
+    /// Appends a version after `records`.
+    pub(super) fn store_version(
+        &self,
+        subject: &str,
+        (number, version): (i32, &Version),
+        mut records: Vec<Record>,
+    ) -> Decision {
+        let context = context_of(subject);
+        records.extend(self.record_of_context(context));
+        records.push(version.record(subject, number, false));
+        let answer = self.registered_as(subject, (number, version))?;
+        let is_new_feature = !context.is_empty() || !version.schema.contract().is_none();
+        Ok(Answer { records, changes: Some(number), ..answer }.gated_if(is_new_feature))
     }
 
-    fn registered_as(&self, (number, version): (i32, &Version), records: Vec<Record>) -> Answer {
-        let mut body = self.with_guid(json!({ "id": version.id }), &version.schema);
-        if self.request.is_tolerant {
-            body["version"] = number.into();
-        }
-        Answer::after(records, &body)
+    /// Old clients expect only the ID. A serializer runs the rules that are in this response.
+    pub(super) fn registered_as(&self, subject: &str, found: (i32, &Version)) -> Decision {
+        let is_whole = self.request.is_tolerant
+            || !found.1.schema.contract().is_none()
+            || !self.request.parameter("format").is_empty();
+        Ok(match is_whole {
+            true => self.shown_version(subject, found)?.into(),
+            false => json!({ "id": found.1.id }).into(),
+        })
     }
 }

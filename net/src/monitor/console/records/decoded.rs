@@ -17,8 +17,12 @@ pub(super) struct Decoded {
 impl Decoded {
     pub(super) fn new(decoder: Option<&mut Decoder>, record: &RecordView<'_>) -> Self {
         let Some(decoder) = decoder else { return Self::default() };
-        let key = Frame::of_key(record).map(|it| decoder.decode(&it));
-        Self { key, value: Frame::of_value(record).map(|it| decoder.decode(&it)) }
+        let subject = |part: &str| format!("{}-{part}", record.topic);
+        let key = Frame::of_key(record).map(|it| decoder.decode(&subject("key"), &it));
+        Self {
+            key,
+            value: Frame::of_value(record).map(|it| decoder.decode(&subject("value"), &it)),
+        }
     }
 
     /// Whether the record has needed the registry, which takes far longer than reading it.

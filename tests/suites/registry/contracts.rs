@@ -1,0 +1,166 @@
+//! Metadata and rules, and the settings that change what is registered.
+
+use millrace_tests::kernel::Signal;
+
+use super::*;
+
+fn rule(name: &str, tag: &str) -> Value {
+    json!({
+        "name": name, "kind": "TRANSFORM", "mode": "WRITEREAD", "type": "ENCRYPT", "tags": [tag],
+        "disabled": false
+    })
+}
+
+fn with_properties(body: Value, properties: &Value) -> Value {
+    with(body, json!({"metadata": {"properties": properties}}))
+}
+
+#[test]
+fn a_new_version_gets_the_rules_and_tags_of_a_migrated_registry() {
+    let rules = json!({"domainRules": [rule("hide", "PII")]});
+    let tags = json!({"tags": {"R.a": ["PII"]}});
+    let (_broker, registry) = start_with_records(&[
+        (json!({"keytype": "CONFIG", "magic": 0}), json!({"defaultRuleSet": rules})),
+        stored("s", 1, 1, with(record_of(&["a"]), json!({"metadata": tags}))),
+    ]);
+    for (fields, id) in [(&["a", "b"][..], 2), (&["a", "b"], 2), (&["a"], 3)] {
+        let response = registry.done("POST /subjects/s/versions", &record_of(fields));
+        assert_eq!(response["id"], id);
+        for shown in [response, registry.get(&format!("/schemas/ids/{id}"))] {
+            assert_eq!((&shown["ruleSet"], &shown["metadata"]), (&rules, &tags));
+        }
+    }
+    assert_eq!(registry.done("POST /subjects/s", &record_of(&["a", "b"]))["id"], 2);
+    assert_eq!(registry.get("/schemas?ruleType=ENCRYPT").as_array().map(Vec::len), Some(2));
+}
+
+#[test]
+fn defaults_lie_under_a_version_and_overrides_on_top() {
+    let (mut broker, registry) = start();
+    let config = json!({
+        "defaultMetadata": {"properties": {"owner": "nobody", "tier": 1}},
+        "overrideMetadata": {"properties": {"region": "eu"}},
+        "defaultRuleSet": {"domainRules": [rule("a", "default"), rule("b", "default")]},
+        "overrideRuleSet": {"domainRules": [rule("c", "override")]},
+    });
+    registry.done("PUT /config/s", &config);
+    let own = with_properties(record_of(&["a"]), &json!({"owner": "ann", "region": "us"}));
+    let rules = json!({"ruleSet": {"domainRules": [rule("c", "own"), rule("a", "own")]}});
+    registry.register("s", &with(own, rules));
+    registry.done("DELETE /subjects/s/versions/1", NONE);
+    broker.stop(Signal::Terminate);
+    broker.restart();
+    let stored = registry.get("/subjects/s/metadata?key=owner&value=ann&deleted=true");
+    let properties = json!({"owner": "ann", "region": "eu", "tier": "1"});
+    assert_eq!(stored["metadata"]["properties"], properties);
+    let rules = json!([rule("b", "default"), rule("a", "own"), rule("c", "override")]);
+    assert_eq!(stored["ruleSet"]["domainRules"], rules);
+
+    registry.done("DELETE /subjects/s?permanent=true", NONE);
+    registry.assert_refuses("GET /config/s", NONE, 40408, "");
+    for (rules, word) in [
+        (json!({"domainRules": [rule("a", "x"), rule("a", "y")]}), "Two rules"),
+        (json!({"migrationRules": [rule("a", "x")]}), "UPGRADE"),
+        (json!({"domainRules": [rule("1st", "x")]}), "name"),
+        (json!({"domainRule": [rule("a", "x")]}), "domainRule"),
+    ] {
+        registry.assert_refuses("PUT /config", &json!({"defaultRuleSet": rules}), 42210, word);
+        let body = with(record_of(&["a"]), json!({"ruleSet": rules}));
+        registry.assert_refuses("POST /subjects/s/versions", &body, 42210, word);
+    }
+}
+
+#[test]
+fn metadata_and_rules_count_in_the_id_and_the_guid() {
+    let (_broker, registry) = start();
+    let registry = registry.with_header("Confluent-Accept-Unknown-Properties", "true");
+    let plain = json!({"schema": "\"int\""});
+    let contract = json!({
+        "metadata": {"properties": {"k": "v"}},
+        "ruleSet": {"domainRules": [{"name": "r", "type": "CEL"}]},
+    });
+    // The MD5 of `"int"`, and of `"int"\1kv\1rTRANSFORMWRITEREADCEL`.
+    for (body, id, guid) in [
+        (plain.clone(), 1, "ef524ea1-b91e-7317-3d93-8ade36c1db32"),
+        (
+            with(plain.clone(), json!({"metadata": {}, "ruleSet": {}})),
+            1,
+            "ef524ea1-b91e-7317-3d93-8ade36c1db32",
+        ),
+        (with(plain.clone(), contract), 2, "0968a4c0-4f71-15f8-d08a-370bb9f52cf8"),
+    ] {
+        let response = registry.done("POST /subjects/s/versions", &body);
+        assert_eq!((&response["id"], &response["guid"]), (&json!(id), &json!(guid)));
+        let ids = registry.get(&format!("/schemas/guids/{guid}/ids"));
+        assert_eq!(ids, json!([{"context": ".", "id": id}]));
+    }
+    assert_eq!(registry.register("t", &plain), 1);
+    assert_eq!(registry.register("s", &json!({"ruleSet": {}})), 3, "only the rules are removed");
+    let latest = registry.get("/subjects/s/versions/latest");
+    assert_eq!((&latest["ruleSet"], &latest["schema"]), (&json!({}), &plain["schema"]));
+    assert_eq!(latest["metadata"]["properties"]["k"], "v");
+}
+
+#[test]
+fn a_request_that_names_its_version_gets_only_that_one() {
+    let (_broker, registry) = start();
+    let at = |version: i32| with(record_of(&["a"]), json!({"version": version}));
+    assert_eq!(registry.register("s", &record_of(&["a"])), 1);
+    assert_eq!(registry.register("s", &at(-1)), 1);
+    assert_eq!(registry.register("s", &at(2)), 2);
+    registry.assert_refuses("POST /subjects/s/versions", &at(2), 42201, "is 3");
+    for _ in 0..2 {
+        let response = registry.done("POST /subjects/s/versions", &record_of(&["a", "b"]));
+        assert_eq!(response["metadata"]["properties"], json!({"confluent:version": "3"}));
+    }
+    assert_eq!(registry.done("POST /subjects/s", &record_of(&["a"]))["version"], 1);
+}
+
+#[test]
+fn settings_choose_what_a_new_version_is_checked_against() {
+    let (_broker, registry) = start();
+    let register = "POST /subjects/s/versions";
+    let of_major = |kind: &str, major: u8| {
+        with_properties(json!({"schema": format!("\"{kind}\"")}), &json!({"major": major}))
+    };
+    registry.done("PUT /config/s", &json!({"compatibilityGroup": "major"}));
+    registry.register("s", &of_major("int", 1));
+    registry.register("s", &of_major("string", 2));
+    registry.register("s", &of_major("long", 1));
+    registry.assert_refuses(register, &of_major("double", 2), 409, "version 2");
+    registry.done(&format!("{register}?force=true"), &of_major("double", 2));
+
+    registry.done("PUT /config", &json!({"validateFields": true}));
+    let reserving =
+        |body, names: &str| with_properties(body, &json!({"confluent:reserved": names}));
+    let json = json!({"schemaType": "JSON", "schema": r#"{"properties": {"old": {}}}"#});
+    for body in [record_of(&["old"]), json, protobuf("message M { int32 old = 1; }")] {
+        registry.assert_refuses(
+            "POST /subjects/t/versions",
+            &reserving(body, "x, old"),
+            409,
+            "old",
+        );
+    }
+    registry.register("t", &reserving(record_of(&["a"]), "old"));
+    let freeing = reserving(record_of(&["a"]), "");
+    registry.assert_refuses("POST /subjects/t/versions", &freeing, 409, "stay reserved");
+}
+
+#[test]
+fn an_import_keeps_a_text_that_cannot_be_parsed_and_adds_no_defaults() {
+    let (_broker, registry) = start();
+    registry.done("PUT /config", &json!({"defaultMetadata": {"properties": {"k": "v"}}}));
+    registry.done("PUT /mode", &json!({"mode": "IMPORT"}));
+    let odd = protobuf("message M { Unknown a = 1 [(undeclared) = 1]; }");
+    let spaced = json!({"schema": "{ \"type\": \"int\" }", "ruleSet": {"enableAt": "NONE"}});
+    for (id, body) in [(7, odd), (9, spaced)] {
+        let numbered = with(body.clone(), json!({"id": id, "version": id}));
+        for _ in 0..2 {
+            assert_eq!(registry.register("s", &numbered), id);
+            assert_eq!(registry.get(&format!("/schemas/ids/{id}")), body);
+        }
+    }
+    let without_rules = json!({"schema": "{ \"type\": \"int\" }", "id": 9});
+    registry.assert_refuses("POST /subjects/t/versions", &without_rules, 42205, "another schema");
+}
