@@ -138,6 +138,12 @@ impl Request {
         let pair = |text: &str| {
             let text = text.replace('+', " ");
             let (name, value) = text.split_once('=').unwrap_or((&text, ""));
+            // Python's client has its own spelling of these two.
+            let name = match name {
+                "deleted_only" => "deletedOnly",
+                "reference_format" => "referenceFormat",
+                name => name,
+            };
             Ok((decode(name)?, decode(value)?))
         };
         let parameters = query.split('&').map(pair).collect::<Result<_>>()?;
