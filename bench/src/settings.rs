@@ -26,16 +26,15 @@ pub(crate) fn consumer_lacks(name: &str) -> bool {
     owner_of(name).is_some() && ConsumerConfig::new("").set_if_known(name, "") == Ok(false)
 }
 
-/// A notice for each of the properties that only another client has.
-pub(crate) fn lacking(producer: &[String], consumer: &[String]) -> Vec<String> {
+/// A notice for each of the properties that only another client has. It recommends that client's
+/// driver if the load `can_change_driver`.
+pub(crate) fn lacking(producer: &[String], consumer: &[String], can_change_driver: bool) -> Vec<String> {
     let [producer, consumer] =
         [producer, consumer].map(|list| list.iter().filter_map(|it| split_setting(it)));
     let notice = |(name, _)| {
-        let owner = owner_of(name)?;
-        Some(format!(
-            "{name} has no effect, because the native client lacks it; `bench run --driver \
-             {owner}` applies it"
-        ))
+        let advice = format!("; `bench run --driver {}` applies it", owner_of(name)?);
+        let advice = if can_change_driver { advice.as_str() } else { "" };
+        Some(format!("{name} has no effect, because the native client lacks it{advice}"))
     };
     producer.chain(consumer.filter(|it| consumer_lacks(it.0))).filter_map(notice).collect()
 }

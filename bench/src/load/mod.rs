@@ -365,7 +365,7 @@ impl Load {
         flags
             .into_iter()
             .filter_map(conflict)
-            .chain(lacking(&self.producer_property, &self.consumer_property))
+            .chain(lacking(&self.producer_property, &self.consumer_property, true))
             .chain(compression::ignored_level(&self.producer_property))
             .collect()
     }

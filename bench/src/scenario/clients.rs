@@ -52,6 +52,7 @@ impl Scenario {
         config.linger_ms = self.linger_ms;
         config.batch_size = self.batch_size_bytes;
         config.max_in_flight = self.max_in_flight;
+        config.partitioner = self.default_partitioner();
         let value = Sizes::of(self).map_or(self.record_size_bytes, |sizes| sizes.largest());
         let record = value + self.header.iter().map(String::len).sum::<usize>();
         let largest = self.batch_size_bytes.max(record) + REQUEST_MARGIN_BYTES;

@@ -5,6 +5,7 @@ use std::time::Duration;
 use millrace_base::text::{escape_controls, split_setting};
 use millrace_client::{
     error::{ClientError, Result},
+    partitioner::Strategy,
     producer::Batching,
 };
 
@@ -40,6 +41,14 @@ impl Scenario {
         })
     }
 
+    /// How the load's client places records, unless a setting says otherwise.
+    pub(crate) fn default_partitioner(&self) -> Strategy {
+        match self.client() {
+            BatchAs::Java => Strategy::Sticky,
+            BatchAs::Librdkafka => Strategy::ConsistentRandom,
+        }
+    }
+
     /// The producer properties under the native client's names, without those of [`Batching`].
     pub(super) fn native_properties(&self) -> Vec<String> {
         if (self.driver, self.batch_as) != (Driver::Native, BatchAs::Librdkafka) {
@@ -69,7 +78,10 @@ impl Scenario {
     /// A notice for each setting that has no effect because the native client lacks it.
     pub(super) fn lacking_settings(&self) -> Vec<String> {
         match self.driver {
-            Driver::Native => lacking(&self.native_properties(), &self.consumer_property),
+            Driver::Native => {
+                let can_change_driver = !self.has_own_records() && !self.is_shaped();
+                lacking(&self.native_properties(), &self.consumer_property, can_change_driver)
+            }
             _ => Vec::new(),
         }
     }

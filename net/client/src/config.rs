@@ -139,7 +139,7 @@ pub struct ProducerConfig {
     pub compression_gzip_level: i32,
     /// `compression.zstd.level`: -131072 to 22.
     pub compression_zstd_level: i32,
-    /// `partitioner.class`.
+    /// `partitioner.class` and `partitioner.ignore.keys`, or librdkafka's `partitioner`.
     pub partitioner: Strategy,
     /// `max.request.size`: the largest record and request, in bytes.
     pub max_request_size: usize,
@@ -205,6 +205,13 @@ impl ProducerConfig {
                 self.compression_zstd_level = level(name, value, -131_072..=22)?;
             }
             "partitioner.class" => self.partitioner = strategy(value)?,
+            "partitioner" => self.partitioner = librdkafka_strategy(value)?,
+            // As in Java, a partitioner's class wins over it.
+            "partitioner.ignore.keys" => match (boolean(name, value)?, self.partitioner) {
+                (true, Strategy::Sticky) => self.partitioner = Strategy::IgnoreKeys,
+                (false, Strategy::IgnoreKeys) => self.partitioner = Strategy::Sticky,
+                _ => {}
+            },
             "max.request.size" => self.max_request_size = number(name, value)?,
             _ => return self.client.set_if_known(name, value),
         }
@@ -444,9 +451,27 @@ fn strategy(value: &str) -> Result<Strategy> {
     // Kafka takes a Java class; its last part is enough here.
     match value.rsplit('.').next().unwrap_or(value) {
         "RoundRobinPartitioner" => Ok(Strategy::RoundRobin),
-        "DefaultPartitioner" | "UniformStickyPartitioner" => Ok(Strategy::Sticky),
+        "DefaultPartitioner" => Ok(Strategy::Sticky),
+        "UniformStickyPartitioner" => Ok(Strategy::IgnoreKeys),
         _ => Err(ClientError::invalid(format!(
             "partitioner.class={value}: expected DefaultPartitioner or RoundRobinPartitioner"
+        ))),
+    }
+}
+
+fn librdkafka_strategy(value: &str) -> Result<Strategy> {
+    match value {
+        "consistent_random" => Ok(Strategy::ConsistentRandom),
+        "murmur2_random" => Ok(Strategy::Sticky),
+        "fnv1a_random" => Ok(Strategy::Fnv1aRandom),
+        "consistent" => Ok(Strategy::Consistent),
+        "murmur2" => Ok(Strategy::Murmur2),
+        "fnv1a" => Ok(Strategy::Fnv1a),
+        "random" => Ok(Strategy::Random),
+        _ => Err(ClientError::invalid(format!(
+            "partitioner={}: expected consistent_random, murmur2_random, fnv1a_random, \
+             consistent, murmur2, fnv1a or random",
+            escape_controls(value)
         ))),
     }
 }

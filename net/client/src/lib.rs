@@ -39,7 +39,8 @@ pub mod mirror;
 pub mod murmur2;
 #[doc(hidden)]
 pub mod other_clients;
-mod partitioner;
+#[doc(hidden)]
+pub mod partitioner;
 pub mod producer;
 #[doc(hidden)]
 pub mod protocol;

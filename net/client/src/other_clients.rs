@@ -9,7 +9,7 @@ const JAVA: &str = "\
     metadata.max.idle.ms metadata.recovery.rebootstrap.trigger.ms metadata.recovery.strategy \
     metric.reporters metrics.num.samples metrics.recording.level metrics.sample.window.ms \
     partitioner.adaptive.partitioning.enable partitioner.availability.timeout.ms \
-    partitioner.ignore.keys partitioner.rack.aware receive.buffer.bytes reconnect.backoff.max.ms \
+    partitioner.rack.aware receive.buffer.bytes reconnect.backoff.max.ms \
     reconnect.backoff.ms retry.backoff.max.ms send.buffer.bytes \
     socket.connection.setup.timeout.max.ms transaction.two.phase.commit.enable \
     value.deserializer value.serializer";
@@ -23,7 +23,7 @@ const LIBRDKAFKA: &str = "\
     enable.partition.eof enable.random.seed fetch.error.backoff.ms fetch.message.max.bytes \
     fetch.queue.backoff.ms fetch.wait.max.ms log.connection.close log.queue log.thread.name \
     log_level max.in.flight message.copy.max.bytes message.max.bytes message.send.max.retries \
-    message.timeout.ms partitioner plugin.library.paths queue.buffering.backpressure.threshold \
+    message.timeout.ms plugin.library.paths queue.buffering.backpressure.threshold \
     queue.buffering.max.kbytes queue.buffering.max.messages queue.buffering.max.ms \
     queued.max.messages.kbytes queued.min.messages receive.message.max.bytes \
     request.required.acks socket.blocking.max.ms socket.keepalive.enable socket.max.fails \

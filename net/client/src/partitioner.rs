@@ -1,20 +1,58 @@
 //! Chooses the partition of a record.
 //!
-//! Owns the rules of Kafka's Java producer: an explicit partition wins, then the murmur2 of the
-//! key, then a sticky partition that changes once about `batch.size` bytes went to it (KIP-480,
-//! KIP-794), or strict rotation. Knows nothing of batches, time or sockets; randomness comes in as
-//! a seed.
+//! An explicit partition wins. Then comes the hash of the key, as Kafka's Java producer or
+//! librdkafka computes it. Other records stay on one partition for a while (KIP-480, KIP-794), or
+//! rotate. Knows nothing of batches, time or sockets; randomness comes in as a seed.
 
 use super::murmur2::{murmur2, to_positive};
 
-/// Kafka's `partitioner.class`, for records without an explicit partition.
+/// Java's `partitioner.class` or librdkafka's `partitioner`, for records without an explicit
+/// partition.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
 pub enum Strategy {
-    /// By key hash; records without a key stay on one partition for about a batch (the default).
+    /// By murmur2; records without a key stay on one partition for about a batch. This is Java's
+    /// default, and librdkafka's `murmur2_random`.
     #[default]
     Sticky,
+    /// All records stay on one partition for about a batch (`partitioner.ignore.keys`).
+    IgnoreKeys,
     /// Each record to the next partition, whatever its key (`RoundRobinPartitioner`).
     RoundRobin,
+    /// By CRC-32, and an empty key counts as none. This is librdkafka's default.
+    ConsistentRandom,
+    /// By FNV-1a, as in Sarama.
+    Fnv1aRandom,
+    /// By CRC-32, and a missing key counts as an empty one.
+    Consistent,
+    /// The same by murmur2.
+    Murmur2,
+    /// The same by FNV-1a.
+    Fnv1a,
+    /// Each record with a key to a random partition.
+    Random,
+}
+
+impl Strategy {
+    /// The number whose remainder is the partition, if `key` decides that.
+    #[must_use]
+    pub fn hash(self, key: Option<&[u8]>) -> Option<u32> {
+        let key = match self {
+            Self::Consistent | Self::Murmur2 | Self::Fnv1a => key.unwrap_or_default(),
+            Self::ConsistentRandom => key.filter(|it| !it.is_empty())?,
+            _ => key?,
+        };
+        match self {
+            Self::Sticky | Self::Murmur2 => Some(to_positive(murmur2(key))),
+            Self::Consistent | Self::ConsistentRandom => Some(crc_fast::crc32_iso_hdlc(key)),
+            Self::Fnv1a | Self::Fnv1aRandom => Some(fnv1a(key).cast_signed().unsigned_abs()),
+            Self::IgnoreKeys | Self::RoundRobin | Self::Random => None,
+        }
+    }
+}
+
+fn fnv1a(bytes: &[u8]) -> u32 {
+    bytes.iter().fold(0x811c_9dc5, |hash, it| (hash ^ u32::from(*it)).wrapping_mul(0x0100_0193))
 }
 
 /// The partition choice of one topic.
@@ -47,18 +85,23 @@ impl Partitioner {
         if partitions == 0 {
             return None;
         }
-        match (self.strategy, key) {
-            (Strategy::Sticky, Some(key)) => {
-                i32::try_from(to_positive(murmur2(key)) % partitions).ok()
-            }
-            (Strategy::Sticky, None) => self.sticky(size_bytes, partitions, available),
-            (Strategy::RoundRobin, _) => self.rotate(partitions, available),
+        match self.strategy.hash(key) {
+            Some(hash) => i32::try_from(hash % partitions).ok(),
+            None if self.strategy == Strategy::RoundRobin => self.rotate(partitions, available),
+            None => self.sticky(size_bytes, partitions, available),
         }
     }
 
-    /// Whether records without a key stay on one partition for a while.
-    pub(crate) fn is_sticky(&self) -> bool {
-        self.strategy == Strategy::Sticky
+    /// Whether records with `key` stay on one partition for a while.
+    pub(crate) fn is_sticky(&self, key: Option<&[u8]>) -> bool {
+        match self.strategy {
+            Strategy::IgnoreKeys => true,
+            Strategy::Sticky | Strategy::Fnv1aRandom | Strategy::Random => key.is_none(),
+            Strategy::ConsistentRandom => key.is_none_or(<[u8]>::is_empty),
+            Strategy::RoundRobin | Strategy::Consistent | Strategy::Murmur2 | Strategy::Fnv1a => {
+                false
+            }
+        }
     }
 
     fn sticky(&mut self, size_bytes: usize, partitions: u32, available: &[i32]) -> Option<i32> {

@@ -5,10 +5,7 @@ pub(super) mod layout;
 
 use std::sync::Arc;
 
-use millrace_client::{
-    error::Result,
-    murmur2::{murmur2, to_positive},
-};
+use millrace_client::error::Result;
 use serde::{Deserialize, Serialize};
 
 use self::layout::TopicPart;
@@ -94,12 +91,13 @@ impl Job {
         self.topics.iter().map(|topic| topic.starts.len()).sum()
     }
 
-    /// The partition of a record with a key, by the hash that all drivers use. `None` without a key
+    /// The partition of a record with a key, by the hash of the load's client. `None` without a key
     /// or for a null sink.
     pub(crate) fn partition_of(&self, stamp: Stamp, records: &Records) -> Option<Partition> {
         let topic = usize::try_from(layout::topic_of(stamp, &self.scenario)).ok()?;
         let partitions = u32::try_from(self.topics.get(topic)?.starts.len()).ok()?;
-        let hash = to_positive(murmur2(&records.key(stamp)?.to_be_bytes()));
+        let key = records.key(stamp)?.to_be_bytes();
+        let hash = self.scenario.default_partitioner().hash(Some(&key))?;
         Some((topic, i32::try_from(hash.checked_rem(partitions)?).ok()?))
     }
 

@@ -200,7 +200,22 @@ impl<T> DirectProducer<T> {
         headers: &[NewRecordHeader<'_>],
         ticket: T,
     ) -> Result<bool> {
-        let (topic, value) = (&*self.topics[self.next_topic], Some(value));
+        self.offer_nullable(now, key, Some(value), headers, ticket)
+    }
+
+    /// As [`DirectProducer::offer`]. A record without a value is a tombstone.
+    ///
+    /// # Errors
+    /// `Invalid` for a record that is too large.
+    pub fn offer_nullable(
+        &mut self,
+        now: Instant,
+        key: Option<&[u8]>,
+        value: Option<&[u8]>,
+        headers: &[NewRecordHeader<'_>],
+        ticket: T,
+    ) -> Result<bool> {
+        let topic = &*self.topics[self.next_topic];
         let place = ProducerRecord { topic, key, value, headers, ..ProducerRecord::default() };
         if now >= self.timestamp.1 {
             self.timestamp = (wall_ms(), now + TIMESTAMP_LASTS);

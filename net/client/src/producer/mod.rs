@@ -284,8 +284,7 @@ fn slot_of<O>(
     timestamp_ms: i64,
 ) -> Result<usize> {
     let Some(topic) = state.topics.get_mut(record.topic) else { return Err(closed()) };
-    let is_sticky =
-        record.partition.is_none() && record.key.is_none() && topic.partitioner.is_sticky();
+    let is_sticky = record.partition.is_none() && topic.partitioner.is_sticky(record.key);
     if let Some(sticky) = topic.sticky.filter(|_| is_sticky)
         && let Some(slot) = state.queues.stay_on(now, sticky, &record.stamped(timestamp_ms))
     {

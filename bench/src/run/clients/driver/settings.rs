@@ -37,7 +37,6 @@ pub(crate) fn producer_settings(scenario: &Scenario) -> Result<Settings> {
             ("queue.buffering.max.kbytes", (config.buffer_memory / 1024).to_string()),
             ("queue.buffering.max.messages", "0".to_owned()),
             ("message.max.bytes", config.max_request_size.to_string()),
-            ("partitioner", "murmur2_random".to_owned()),
             ("socket.nagle.disable", "true".to_owned()),
         ]),
     }
