@@ -4,11 +4,12 @@
 //! flag takes, it is parsed again with these flags as positional arguments. Both forms therefore
 //! have the same checks.
 
-use std::ffi::OsString;
+use std::ffi::{OsStr, OsString};
 
 use clap::{
     Arg, ArgAction, ArgMatches, Command,
     error::{ContextKind, ContextValue, ErrorKind},
+    parser::ValueSource,
 };
 
 /// Adds to the help of each flag that a plain argument can replace.
@@ -36,7 +37,7 @@ pub(crate) fn takes(root: &Command, arguments: &[OsString], id: &str) -> bool {
 pub(crate) fn parse(root: Command, arguments: &[OsString]) -> Result<ArgMatches, clap::Error> {
     let error = match root.clone().try_get_matches_from(arguments) {
         Err(error) if error.kind() == ErrorKind::UnknownArgument => error,
-        parsed => return parsed,
+        parsed => return parsed.and_then(|it| check_bench_values(&root, &it).map(|()| it)),
     };
     let Some(ContextValue::String(word)) = error.get(ContextKind::InvalidArg) else {
         return Err(error);
@@ -64,6 +65,25 @@ pub(crate) fn parse(root: Command, arguments: &[OsString]) -> Result<ArgMatches,
         })
     });
     root.try_get_matches_from(arguments)
+}
+
+/// The benchmark would take an empty value for a missing one, and send another load to another
+/// topic than a script with an unset variable meant.
+fn check_bench_values(root: &Command, matches: &ArgMatches) -> Result<(), clap::Error> {
+    let Some(("bench", family)) = matches.subcommand() else { return Ok(()) };
+    let Some((action, given)) = family.subcommand() else { return Ok(()) };
+    let is_empty = |arg: &&Arg| {
+        let id = arg.get_id().as_str();
+        let mut values = given.try_get_raw(id).ok().flatten().into_iter().flatten();
+        values.any(OsStr::is_empty) && given.value_source(id) == Some(ValueSource::CommandLine)
+    };
+    let command = root.find_subcommand("bench").and_then(|it| it.find_subcommand(action));
+    let Some(empty) = command.and_then(|it| it.get_arguments().find(is_empty)) else {
+        return Ok(());
+    };
+    let name = empty.get_long().map_or_else(|| "an argument".to_owned(), |it| format!("--{it}"));
+    let text = format!("{name} is empty, as from an unset variable; give it a value or omit it\n");
+    Err(clap::Error::raw(ErrorKind::InvalidValue, text))
 }
 
 /// A flag without a value that `true` or `false` follows. That word is not meant as a topic.

@@ -136,7 +136,7 @@ pub struct Scenario {
     /// Draw keys from a Zipf distribution with this exponent, such as 1; 0 uses them in turn
     #[arg(long, value_name = "EXPONENT")]
     pub key_skew: f64,
-    /// Topic to use and keep; if empty, each run creates and deletes a temporary topic
+    /// Topic to use and keep [default: each run creates and deletes a temporary topic]
     #[arg(long, value_name = "NAME")]
     pub topic: String,
     /// Number of topics, which share the rate, the producers and the consumers; with --topic, they
