@@ -3,7 +3,7 @@
 use serde::de::IgnoredAny;
 use serde_json::Value;
 
-use crate::{Result, number::Number, without_mark};
+use crate::{Result, Step, number::Number, without_mark};
 
 /// The only key of an object that stands for a number which a `Value` cannot hold exactly.
 const NUMBER: &str = "\0number";
@@ -131,5 +131,17 @@ pub(crate) fn number_text(value: &Value) -> Option<String> {
 
 /// Appends `text` as a JSON string.
 pub(crate) fn push_string(out: &mut String, text: &str) {
-    out.push_str(&Value::from(text).to_string());
+    // Without an early exit, the compiler tests many bytes at once.
+    match text.bytes().fold(false, |found, it| found | matches!(it, ..b' ' | b'"' | b'\\')) {
+        true => out.push_str(&Value::from(text).to_string()),
+        false => out.extend(["\"", text, "\""]),
+    }
+}
+
+/// A document that has nothing but `json` at the end of `path`.
+pub(crate) fn nested(path: &[Step], json: &str) -> String {
+    path.iter().rfold(json.to_owned(), |inner, step| match step {
+        Some(key) => format!("{{{}:{inner}}}", Value::from(key.as_str())),
+        None => format!("[{inner}]"),
+    })
 }

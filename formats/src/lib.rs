@@ -8,6 +8,7 @@ mod avro;
 mod fields;
 mod invention;
 mod json_schema;
+mod json_tape;
 mod json_text;
 mod number;
 mod protobuf;
@@ -19,6 +20,9 @@ pub use self::worker::serve;
 
 /// The error is a clause for a person, without a capital letter or a full stop.
 pub type Result<T> = std::result::Result<T, String>;
+
+/// A step into a record as JSON: an object's key, or `None` for an array's item.
+pub type Step = Option<String>;
 
 /// The most problems that a comparison lists.
 const PROBLEMS_MAX: usize = 20;
@@ -210,6 +214,31 @@ impl Codec {
             Codecs::Protobuf(codec) => codec.encode(json),
             Codecs::Json(codec) => codec.encode(json),
             Codecs::UncheckedJson => Err("this codec only reads".to_owned()),
+        }
+    }
+
+    /// Whether a record is its JSON, so that [`Codec::encode`] only validates it.
+    #[must_use]
+    pub fn is_json(&self) -> bool {
+        matches!(self.0, Codecs::Json(_) | Codecs::UncheckedJson)
+    }
+
+    /// What each record starts with, and what is not part of its format: Protobuf's message indexes.
+    #[must_use]
+    pub fn prefix(&self) -> Vec<u8> {
+        if let Codecs::Protobuf(codec) = &self.0 { codec.indexes() } else { Vec::new() }
+    }
+
+    /// Whether the field at `path` takes the value `json`, whatever the rest of the record is.
+    ///
+    /// # Errors
+    /// If it certainly does not. `false` may also mean that the rest of the record decides.
+    pub fn takes(&self, path: &[Step], json: &str) -> Result<bool> {
+        match &self.0 {
+            Codecs::Avro(codec) => codec.takes(path, json),
+            Codecs::Protobuf(codec) => Ok(codec.takes(path, json)),
+            Codecs::Json(codec) => Ok(codec.takes(path, json)),
+            Codecs::UncheckedJson => Ok(false),
         }
     }
 }

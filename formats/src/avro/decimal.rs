@@ -1,5 +1,7 @@
 //! The logical type `decimal` as exact text, such as `-12.50`.
 
+use std::iter;
+
 use num_bigint::{BigInt, Sign};
 
 use crate::Result;
@@ -17,7 +19,8 @@ pub(super) fn to_text(bytes: &[u8], scale: u32) -> Option<String> {
     Some(format!("{sign}{whole}{}{fraction}", if scale > 0 { "." } else { "" }))
 }
 
-/// The inverse of [`to_text`], for a fixed type with its `size`. It never rounds.
+/// The inverse of [`to_text`] for a JSON number, and for a fixed type with its `size`. It never
+/// rounds.
 pub(super) fn to_bytes(
     text: &str,
     (precision, scale): (u32, u32),
@@ -27,29 +30,44 @@ pub(super) fn to_bytes(
         format!("{text:.40} is no decimal with {precision} digits, {scale} of them after the point")
     };
     let (mantissa, exponent) = text.split_once(['e', 'E']).unwrap_or((text, "0"));
-    let (is_negative, unsigned) =
-        mantissa.strip_prefix('-').map_or((false, mantissa), |it| (true, it));
+    let unsigned = mantissa.strip_prefix('-').unwrap_or(mantissa);
     let (whole, fraction) = unsigned.split_once('.').unwrap_or((unsigned, ""));
-    let mut digits = format!("{whole}{fraction}");
-    if digits.is_empty()
-        || digits.len() > DIGITS_MAX
-        || !digits.bytes().all(|it| it.is_ascii_digit())
+    let digits = whole.bytes().chain(fraction.bytes()).skip_while(|it| *it == b'0');
+    let exponent = i64::from(exponent.parse::<i16>().map_err(|_| unfit())?);
+    let shift = i64::from(scale) + exponent - i64::try_from(fraction.len()).map_err(|_| unfit())?;
+    let places = usize::try_from(shift.unsigned_abs()).map_err(|_| unfit())?;
+    let count = match digits.clone().count() {
+        0 => 0,
+        count if shift >= 0 => count + places,
+        count => count.saturating_sub(places),
+    };
+    if count > DIGITS_MAX.min(precision as usize) || digits.clone().skip(count).any(|it| it != b'0')
     {
         return Err(unfit());
     }
-    let exponent = i64::from(exponent.parse::<i16>().map_err(|_| unfit())?);
-    let shift = i64::from(scale) + exponent - i64::try_from(fraction.len()).map_err(|_| unfit())?;
-    let places = usize::try_from(shift.unsigned_abs()).ok().filter(|it| *it <= DIGITS_MAX);
-    let places = places.ok_or_else(unfit)?;
-    if shift >= 0 {
-        digits.push_str(&"0".repeat(places));
-    } else if digits.split_off(digits.len().saturating_sub(places)).bytes().any(|it| it != b'0') {
+    // The lowest byte comes first, and the highest one stays free for the sign.
+    let mut bytes = vec![0_u8; count / 2 + 2];
+    for digit in digits.chain(iter::repeat(b'0')).take(count) {
+        let mut carry = digit - b'0';
+        for byte in &mut bytes {
+            [*byte, carry] = (u16::from(*byte) * 10 + u16::from(carry)).to_le_bytes();
+        }
+    }
+    if mantissa.starts_with('-') {
+        let mut carry = true;
+        for byte in &mut bytes {
+            (*byte, carry) = (!*byte).overflowing_add(carry.into());
+        }
+    }
+    let sign = bytes[bytes.len() - 1];
+    while matches!(bytes[..], [.., below, last] if last == sign && (below ^ sign) < 0x80) {
+        bytes.pop();
+    }
+    let size = size.unwrap_or(bytes.len());
+    if !(bytes.len()..=DIGITS_MAX).contains(&size) {
         return Err(unfit());
     }
-    let number: BigInt = format!("0{digits}").parse().map_err(|_| unfit())?;
-    let bytes = if is_negative { -number } else { number }.to_signed_bytes_be();
-    let padding = size.unwrap_or(bytes.len()).checked_sub(bytes.len());
-    let fits = digits.trim_start_matches('0').len() <= precision as usize;
-    let padding = padding.filter(|it| fits && *it <= DIGITS_MAX).ok_or_else(unfit)?;
-    Ok([vec![if bytes[0] < 0x80 { 0 } else { 0xff }; padding], bytes].concat())
+    bytes.resize(size, sign);
+    bytes.reverse();
+    Ok(bytes)
 }

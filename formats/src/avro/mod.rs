@@ -1,12 +1,17 @@
-//! Avro. `apache-avro` validates, encodes and decodes. Identity and comparison use a model of our
-//! own, because that crate drops properties and ignores changes behind references.
+//! Avro. `apache-avro` validates. Identity, comparison and records use a model of our own, because
+//! that crate drops properties, ignores changes behind references, and builds a tree per record.
 
 mod codec;
+#[cfg(test)]
+mod codec_tests;
 mod comments;
 mod compare;
 mod decimal;
+mod decode;
 mod defaults;
+mod encode;
 mod invent;
+mod logical;
 mod model;
 mod plain;
 mod printer;
@@ -14,7 +19,6 @@ mod printer;
 pub(crate) use self::{codec::Codec, compare::compare};
 use self::{
     model::{Model, Type},
-    plain::Names,
     printer::{Style, print},
 };
 use crate::{Identity, Result, Source, json_text};
@@ -50,7 +54,7 @@ pub(crate) fn validate_without_defaults(source: &Source) -> Result<()> {
 fn validated(source: &Source) -> Result<Model> {
     let model = Model::new(source)?;
     model.objection().map_or(Ok(()), |it| Err(it.to_owned()))?;
-    let plain = plain::schema(&model, Names::Real);
+    let plain = plain::schema(&model);
     apache_avro::Schema::parse(plain).map_err(|error| error.to_string())?;
     Ok(model)
 }

@@ -2,11 +2,11 @@
 
 use std::error::Error;
 
-use boon::{CompileError, Compiler, Draft, SchemaIndex, Schemas, UrlLoader};
+use boon::{CompileError, Compiler, Draft, SchemaIndex, Schemas, UrlLoader, ValidationError};
 use serde_json::{Value, json};
 
 use super::{documents::Documents, invent::Inventor};
-use crate::{Result, Source, invention::Dice, json_text};
+use crate::{Result, Source, Step, invention::Dice, json_text};
 
 /// What relative references start from. Nothing is ever fetched.
 const BASE: &str = "schema://registry/";
@@ -86,6 +86,17 @@ impl Codec {
         let value = json_text::parse(json)?;
         self.schemas.validate(&value, self.root).map_err(|error| one_line(&error.to_string()))?;
         Ok(json_text::minify(json).into())
+    }
+
+    /// Errors above the field, such as those about its missing neighbours, do not count.
+    pub(crate) fn takes(&self, path: &[Step], json: &str) -> bool {
+        fn reaches(error: &ValidationError<'_, '_>, depth: usize) -> bool {
+            error.instance_location.tokens.len() >= depth
+                || error.causes.iter().any(|it| reaches(it, depth))
+        }
+        json_text::parse(&json_text::nested(path, json)).is_ok_and(|value| {
+            !self.schemas.validate(&value, self.root).is_err_and(|it| reaches(&it, path.len()))
+        })
     }
 }
 

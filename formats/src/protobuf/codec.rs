@@ -12,7 +12,7 @@ use super::{
     relax::real_name,
     tree::root_of,
 };
-use crate::{Result, Source, invention::Dice, without_mark};
+use crate::{Result, Source, Step, invention::Dice, json_text, without_mark};
 
 pub(crate) struct Codec {
     schema: Box<Compiled>,
@@ -79,6 +79,25 @@ impl Codec {
             message.and_then(|it| reader.end().map(|()| it)).map_err(|it| it.to_string())?;
         check(&message).map_err(|it| format!("the field {it}"))?;
         Ok([&self.prefix[..], &message.encode_to_vec()].concat())
+    }
+
+    pub(crate) fn takes(&self, path: &[Step], json: &str) -> bool {
+        let mut field = None;
+        let mut message = Some(self.message.clone());
+        for name in path.iter().flatten() {
+            field = message
+                .and_then(|it| it.get_field_by_json_name(name).or(it.get_field_by_name(name)));
+            message = field.as_ref().and_then(|it| it.kind().as_message().cloned());
+        }
+        let document = json_text::nested(path, json);
+        let mut reader = serde_json::Deserializer::from_str(&document);
+        DynamicMessage::deserialize(self.message.clone(), &mut reader).is_ok()
+            && !(json == "null" && field.is_some_and(|it| it.is_required()))
+    }
+
+    /// What each record starts with.
+    pub(crate) fn indexes(&self) -> Vec<u8> {
+        self.prefix.clone()
     }
 
     fn to_json(&self, message: &DynamicMessage) -> Result<String> {

@@ -66,3 +66,19 @@ fn a_compatibility_check_compares_all_digits() {
         assert_eq!(response["is_compatible"], is_compatible, "{text}: {old} to {new}");
     }
 }
+
+#[test]
+fn an_avro_union_with_float_before_double_changes_no_value() {
+    let (broker, registry) = start();
+    registry.register("s", &json!({"schema": r#"["null", "float", "double", "long"]"#}));
+    let sevenths = (1..1_000).map(|it| json!(f64::from(it) / 7.0 + 0.01));
+    let numbers = Vec::from_iter(sevenths.chain([json!(0.5), json!(9_007_199_254_740_993_i64)]));
+    let at = format!("--registry {}", registry.url());
+    run(&broker, "topics create --topic t --partitions 1", "");
+    let lines = Vec::from_iter(numbers.iter().map(Value::to_string)).join("\n");
+    run(&broker, &format!("produce t --schema s {at}"), &lines);
+    let printed = run(&broker, &format!("consume t --from-beginning -e --decode {at}"), "");
+    let inner =
+        |line| serde_json::from_str::<Value>(line).ok()?.as_object()?.values().next().cloned();
+    assert_eq!(Vec::from_iter(printed.lines().filter_map(inner)), numbers);
+}
