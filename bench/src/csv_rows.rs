@@ -34,7 +34,7 @@ impl Separator {
 }
 
 /// A row that has at least one cell with text.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Row {
     /// The line that it starts on, from 1.
     pub line: u64,

@@ -13,8 +13,11 @@ use millrace_client::error::{ClientError, Result};
 /// A file with one of these extensions is never taken for binary.
 const TEXT: [&str; 8] = ["txt", "json", "jsonl", "ndjson", "csv", "tsv", "log", "xml"];
 
-/// A short message in one of these formats can be valid UTF-8 by chance.
+/// A file with one of these is never taken for text, although a message can be valid UTF-8.
 const BINARY: [&str; 8] = ["bin", "pb", "binpb", "protobuf", "avro", "msgpack", "cbor", "bson"];
+
+const AMBIGUOUS: &str = "it has control characters, so it may be text or one binary value; rename \
+    it to .txt or to .bin";
 
 /// How files start that hold many records, but no message as a producer would send it.
 const CONTAINERS: [(&[u8], &str); 5] = [
@@ -44,14 +47,16 @@ impl PayloadFile {
         let is_named = |extensions: &[&str]| extensions.iter().any(|it| has_extension(path, it));
         let is_text = is_named(&TEXT)
             || matches!(bytes[..], [0xff, 0xfe, ..] | [0xfe, 0xff, ..] | [0, 0, 0xfe, 0xff, ..]);
-        let has_controls = bytes.iter().any(|it| *it < b' ' && !it.is_ascii_whitespace());
-        let decoded = text::decode(&bytes, FileKind::Payload);
-        let is_binary = match is_named(&BINARY) {
-            true => has_controls || str::from_utf8(&bytes).is_err(),
-            false => has_controls && !is_text && decoded.is_err(),
-        };
-        if !is_binary {
-            return decoded.map(Self::Text).map_err(|it| refusal(path, it.line(), it.cause()));
+        if !is_named(&BINARY) {
+            let has_controls = bytes.iter().any(|it| *it < b' ' && !it.is_ascii_whitespace());
+            match text::decode(&bytes, FileKind::Payload) {
+                Ok(text) if is_text || !has_controls => return Ok(Self::Text(text)),
+                Ok(_) => return Err(refusal(path, None, AMBIGUOUS)),
+                Err(it) if is_text || !has_controls => {
+                    return Err(refusal(path, it.line(), it.cause()));
+                }
+                Err(_) => {}
+            }
         }
         let Some((_, kind)) = CONTAINERS.iter().find(|it| bytes.starts_with(it.0)) else {
             return Ok(Self::Binary(bytes));

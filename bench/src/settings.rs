@@ -28,7 +28,11 @@ pub(crate) fn consumer_lacks(name: &str) -> bool {
 
 /// A notice for each of the properties that only another client has. It recommends that client's
 /// driver if the load `can_change_driver`.
-pub(crate) fn lacking(producer: &[String], consumer: &[String], can_change_driver: bool) -> Vec<String> {
+pub(crate) fn lacking(
+    producer: &[String],
+    consumer: &[String],
+    can_change_driver: bool,
+) -> Vec<String> {
     let [producer, consumer] =
         [producer, consumer].map(|list| list.iter().filter_map(|it| split_setting(it)));
     let notice = |(name, _)| {

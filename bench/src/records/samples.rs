@@ -26,10 +26,11 @@ const BYTES_MAX: usize = 16 << 20;
 const BYTES_FOR_COMPRESSION: usize = 1 << 20;
 
 /// The payload file, the payload topic, the value template and the schema of a load.
-type Source = [String; 4];
+type Source = [String; 5];
 
 fn source(it: &Scenario) -> Source {
-    [&it.payload_file, &it.payload_topic, &it.value_template, &it.schema].map(Clone::clone)
+    [&it.payload_file, &it.payload_topic, &it.value_template, &it.schema, &it.schema_file]
+        .map(Clone::clone)
 }
 
 /// The values of each file and topic of a run. Each is read once, so a file may be a pipe.
@@ -70,7 +71,11 @@ impl Samples {
         let texts = [key_template, key_schema, csv_file, message, reply_topic, &scenario.r#match];
         let mut settings = Vec::from(source(scenario));
         settings.extend(texts.into_iter().chain(&scenario.header).cloned());
-        settings.push(scenario.seed.to_string());
+        let Scenario { key_schema_file, key_schema_id, schema_id, tombstones, seed, .. } = scenario;
+        let formats = [scenario.key_format, scenario.value_format];
+        settings.push(format!(
+            "{key_schema_file} {key_schema_id} {schema_id} {formats:?} {tombstones} {seed}"
+        ));
         if !self.templates.contains_key(&settings) {
             let templates = Templates::load(scenario, self.schemas.as_deref())?;
             self.templates.insert(settings.clone(), Arc::new(templates));
@@ -227,15 +232,15 @@ fn of_file(path: &str) -> Result<Vec<Vec<u8>>> {
         PayloadFile::Directory(values) => return Ok(values),
     };
     if ["json", "jsonl", "ndjson"].iter().any(|it| has_extension(path, it)) {
-        return documents(&text)
+        return documents(&text, has_extension(path, "json"))
             .map_err(|cause| refused(format!("{}:{cause}", escape_controls(path))));
     }
     Ok(text.lines().filter(|line| !line.trim().is_empty()).map(|line| line.into()).collect())
 }
 
-/// The JSON documents of `text`, or the elements if it is one array. A document on several lines
-/// loses its indentation, as a serializer would send it.
-pub(super) fn documents(text: &str) -> Parsed<Vec<Vec<u8>>> {
+/// The JSON documents of `text`, or the elements if it is one array and `splits_array`. A document
+/// on several lines loses its indentation, as a serializer would send it.
+pub(super) fn documents(text: &str, splits_array: bool) -> Parsed<Vec<Vec<u8>>> {
     let mut stream = serde_json::Deserializer::from_str(text).into_iter::<IgnoredAny>();
     let (mut found, mut start) = (Vec::new(), 0);
     while let Some(document) = stream.next() {
@@ -249,6 +254,7 @@ pub(super) fn documents(text: &str) -> Parsed<Vec<Vec<u8>>> {
         start = stream.byte_offset();
     }
     if let [array] = found[..]
+        && splits_array
         && array.starts_with('[')
     {
         found = elements(&array[1..array.len() - 1]);

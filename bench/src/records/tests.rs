@@ -63,8 +63,8 @@ fn json_files_give_the_same_documents_in_every_layout() {
     let expected = [&br#"{"a":"x, \" ]"}"#[..], br#"{"b":[1,{}]}"#].map(<[u8]>::to_vec).to_vec();
     let (one, two) = ("{\n  \"a\": \"x, \\\" ]\"\n}", r#"{"b":[1,{}]}"#);
     for text in [format!("{one}\n\n{two}\n"), format!("[\n{one},\n {two}]\n")] {
-        assert_eq!(samples::documents(&text).as_ref(), Ok(&expected), "{text}");
+        assert_eq!(samples::documents(&text, true).as_ref(), Ok(&expected), "{text}");
     }
-    let refusal = samples::documents("{}\n{\"card\": hunter2}\n").expect_err("no JSON");
+    let refusal = samples::documents("{}\n{\"card\": hunter2}\n", true).expect_err("no JSON");
     assert!(refusal.starts_with("2: invalid JSON") && !refusal.contains("hunter2"), "{refusal}");
 }

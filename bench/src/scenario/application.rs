@@ -36,13 +36,12 @@ impl Scenario {
 
     pub(super) fn validate_application(&self) -> Result<()> {
         let place = self.match_places()?.map(|it| it.0);
-        let has_own_key = !self.key_template.is_empty() || !self.key_schema.is_empty();
+        self.validate_encoding(place.as_ref())?;
         first_broken(&[
             (
                 place.is_some() || self.r#match.is_empty() && self.reply_match.is_empty(),
                 "--match and --reply-match need --reply-topic",
             ),
-            (self.message.is_empty() || !self.schema.is_empty(), "--message needs --schema"),
             (
                 !self.has_application() || !self.topic.is_empty(),
                 "--reply-topic and --watch-group need --topic, which the application reads",
@@ -63,7 +62,7 @@ impl Scenario {
                  or field:PATH",
             ),
             (
-                self.keys == 0 || !has_own_key,
+                self.keys == 0 || !self.has_own_keys(),
                 "the template gives the keys; remove --keys, and write {{number 1 100}} in it",
             ),
             (

@@ -19,6 +19,24 @@ pub enum Mode {
     Sustainable,
 }
 
+/// What a template's text becomes, unless it has a schema.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ValueEnum)]
+#[serde(rename_all = "kebab-case")]
+pub enum Format {
+    /// By the file's name: .json, .txt or .xml; any other template must be valid JSON if it has a
+    /// brace or a bracket, or starts with a quote
+    #[default]
+    Auto,
+    /// Valid JSON, in which the placeholders are escaped
+    Json,
+    /// Text, in which nothing is escaped
+    Text,
+    /// A whole number in 8 bytes, as Kafka's LongSerializer writes it
+    Long,
+    /// A whole number in 4 bytes, as Kafka's IntegerSerializer writes it
+    Int,
+}
+
 /// What an acknowledgement is to mean.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ValueEnum)]
 #[serde(rename_all = "kebab-case")]

@@ -174,6 +174,7 @@ impl Scenario {
                 None
             }
             _ if !self.schema.is_empty() => Some(format!("values of schema {}", self.schema)),
+            _ if self.has_schema() => Some(format!("values of schema {}", self.schema_file)),
             _ if self.has_own_values() => Some("values from a template".to_owned()),
             _ if !self.payload_file.is_empty() => {
                 Some(format!("values from {}", self.payload_file))

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use toml::Table;
 
 use super::{
-    choices::{Assignment, BatchAs, Content, Design, Driver, Durability, Mode, Pacer},
+    choices::{Assignment, BatchAs, Content, Design, Driver, Durability, Format, Mode, Pacer},
     delay,
     fault::Fault,
 };
@@ -287,9 +287,19 @@ pub struct Scenario {
     #[arg(long, value_name = "TEXT|FILE", help_heading = APPLICATION)]
     pub key_template: String,
     /// The value of each record, with the placeholders {{seq}}, {{uuid}}, {{id}}, {{time}},
-    /// {{number 1 100}}, {{choice a,b,c}} and {{csv COLUMN}}
+    /// {{number 1 100}}, {{choice a,b,c}}, {{weighted a:9,b:1}} and {{csv COLUMN}};
+    /// {{user = number 1 100}} names a value, which {{user}} repeats
     #[arg(long, value_name = "TEXT|FILE", help_heading = APPLICATION)]
     pub value_template: String,
+    /// What --key-template gives
+    #[arg(long, value_enum, value_name = "FORMAT", help_heading = APPLICATION)]
+    pub key_format: Format,
+    /// What --value-template gives
+    #[arg(long, value_enum, value_name = "FORMAT", help_heading = APPLICATION)]
+    pub value_format: Format,
+    /// The share of the records that have no value, from 0 to 1
+    #[arg(long, value_name = "SHARE", help_heading = APPLICATION)]
+    pub tombstones: f64,
     /// The rows for {{csv COLUMN}}, which the records get in turn
     #[arg(long, value_name = "FILE", help_heading = APPLICATION)]
     pub csv_file: String,
@@ -302,7 +312,20 @@ pub struct Scenario {
     /// The same for the keys
     #[arg(long, value_name = "SUBJECT[:VERSION]", help_heading = APPLICATION)]
     pub key_schema: String,
-    /// The message of a Protobuf --schema [default: the first]
+    /// As --schema, from an .avsc, .proto or .json file; the files that it uses follow after commas
+    #[arg(long, value_name = "FILE,...", help_heading = APPLICATION)]
+    pub schema_file: String,
+    /// The same for the keys
+    #[arg(long, value_name = "FILE,...", help_heading = APPLICATION)]
+    pub key_schema_file: String,
+    /// Start each value of --schema-file with this ID, for a registry's deserializers [default:
+    /// plain Avro, Protobuf or JSON]
+    #[arg(long, value_name = "ID", help_heading = APPLICATION)]
+    pub schema_id: i32,
+    /// The same for the keys
+    #[arg(long, value_name = "ID", help_heading = APPLICATION)]
+    pub key_schema_id: i32,
+    /// The message of a Protobuf --schema or --schema-file [default: the first]
     #[arg(long, value_name = "NAME", help_heading = APPLICATION)]
     pub message: String,
 }
@@ -375,10 +398,17 @@ const DEFAULTS: Scenario = Scenario {
     watch_group: String::new(),
     key_template: String::new(),
     value_template: String::new(),
+    key_format: Format::Auto,
+    value_format: Format::Auto,
+    tombstones: 0.0,
     csv_file: String::new(),
     csv_separator: String::new(),
     schema: String::new(),
     key_schema: String::new(),
+    schema_file: String::new(),
+    key_schema_file: String::new(),
+    schema_id: 0,
+    key_schema_id: 0,
     message: String::new(),
 };
 

@@ -99,9 +99,8 @@ impl Scenario {
     pub fn has_own_records(&self) -> bool {
         self.has_application()
             || self.has_own_values()
-            || [&self.key_template, &self.key_schema, &self.csv_file]
-                .iter()
-                .any(|it| !it.is_empty())
+            || self.has_own_keys()
+            || !self.csv_file.is_empty()
     }
 
     /// Whether nothing shows when records arrive: `acks=0`, and no consumer reads along.
@@ -111,7 +110,22 @@ impl Scenario {
 
     /// Whether the values come from a template or a schema.
     pub(crate) fn has_own_values(&self) -> bool {
-        !self.value_template.is_empty() || !self.schema.is_empty()
+        !self.value_template.is_empty() || self.has_schema()
+    }
+
+    /// The same for the keys.
+    pub(crate) fn has_own_keys(&self) -> bool {
+        !self.key_template.is_empty() || self.has_key_schema()
+    }
+
+    /// Whether the values have a schema, from a registry or a file.
+    pub(crate) fn has_schema(&self) -> bool {
+        !self.schema.is_empty() || !self.schema_file.is_empty()
+    }
+
+    /// The same for the keys.
+    pub(crate) fn has_key_schema(&self) -> bool {
+        !self.key_schema.is_empty() || !self.key_schema_file.is_empty()
     }
 
     /// Whether the topics must exist, because an application reads and writes them. Replies from

@@ -11,7 +11,8 @@
 //! | The syntax of single values | `choices`, `activity`, `fault`, `delay`, `place` |
 //! | The struct | `fields`, `kinds` |
 //! | What follows from it | `sizes`, `rate_steps`, `settle`, `file`, `imitation`, `clients` |
-//! | Its rules | `application`, `events`, `records`, `shaped`, `transactions`, `limit`, `check` |
+//! | Its rules | `encoding`, `application`, `events`, `records`, `shaped`, `transactions` |
+//! | Limits, and all rules together | `limit`, `check` |
 //! | Several loads in one | `named_loads`, `sweep`, `backlog`, `present`, `tuning` |
 //! | Text for people | `describe`, `conflicts` |
 //! | Reading | `overrides`, `yaml`, `driver_file`, `openmessaging`, `library`, `inputs` |
@@ -26,6 +27,7 @@ mod conflicts;
 mod delay;
 mod describe;
 mod driver_file;
+mod encoding;
 mod events;
 mod fault;
 mod fields;
@@ -51,7 +53,7 @@ mod tuning;
 mod yaml;
 
 pub(crate) use application::{LAG_PART_MIN_S, PART_MIN_S};
-pub use choices::{Assignment, BatchAs, Content, Design, Driver, Durability, Mode, Pacer};
+pub use choices::{Assignment, BatchAs, Content, Design, Driver, Durability, Format, Mode, Pacer};
 pub(crate) use describe::effective_settings;
 pub use fault::Fault;
 pub(crate) use fault::{Action, NodeChoice};

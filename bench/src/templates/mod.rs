@@ -1,13 +1,15 @@
-//! Records that an application accepts: from templates, a CSV file and the schemas of a registry.
+//! Records that an application accepts: from templates, a CSV file and schemas.
 //!
 //! Such a record has no stamp. Invariant: whatever can be wrong with the templates is refused when
 //! they are loaded, so a later error needs to quote no value, and none gets into a result.
 
 mod field;
 mod identity;
+mod numbers;
 mod placeholder;
 mod schemas;
 mod sources;
+mod syntax;
 mod table;
 mod template;
 
@@ -19,20 +21,23 @@ use millrace_client::error::{ClientError, Result};
 use self::{
     field::{Field, Made},
     placeholder::Draw,
-    sources::{Source, Sources, refusal},
+    sources::{Source, Sources, refusal, schema_files},
     table::Table,
-    template::Template,
+    template::{Shared, Template, has_json_syntax},
 };
 use crate::{
     random::Random,
-    scenario::{Path, Place, Scenario},
+    scenario::{Format, Path, Place, Scenario},
 };
 
 pub(crate) use identity::Identity;
-pub use schemas::{Encoder, Schemas};
+pub use schemas::{Encoder, Schemas, Step};
 
-/// The least number of records that are made for a check.
+/// The least number of records that are made for a check. A load validates one in so many.
 const CHECKED: usize = 100;
+
+/// The name of the random number that makes a record a tombstone. No placeholder has it.
+const TOMBSTONE: u64 = u64::MAX;
 
 /// The error names the part of the record that failed, and may quote its values.
 type Filled = std::result::Result<(), (&'static str, String)>;
@@ -43,6 +48,8 @@ pub(crate) struct Templates {
     key: Option<Field>,
     value: Option<Field>,
     headers: Vec<(String, Field)>,
+    /// The share of records without a value.
+    tombstones: f64,
     seed: u64,
 }
 
@@ -52,6 +59,8 @@ pub(crate) struct Record {
     key: Option<Made>,
     value: Option<Made>,
     headers: Vec<Made>,
+    /// Whether it is sent without its value.
+    pub(crate) is_tombstone: bool,
 }
 
 impl Record {
@@ -66,69 +75,109 @@ impl Record {
 
 fn draw(identity: Identity, seed: u64, index: u64) -> Draw {
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    let random = Random::new(Random::new(seed).bits() ^ index);
-    Draw { identity, index, now, random, is_check: false }
+    let seed = Random::new(seed).bits() ^ index;
+    let is_validated = index.is_multiple_of(CHECKED as u64);
+    Draw { identity, index, now, seed, random: Random::new(seed), is_check: false, is_validated }
 }
 
-/// The key or the value, from its template and its schema. A generated one is `unique` there.
+/// The `part` that is `key` or `value`, from its template and its schema. A generated one is
+/// `unique` there.
 fn field(
-    source: Option<&Source>,
+    (part, source): (&str, Option<&Source>),
     encoder: Option<Box<dyn Encoder>>,
     unique: Option<&Path>,
-    table: &Table,
+    shared: &Shared,
 ) -> Result<Option<Field>> {
     let draw = &mut draw(Identity::fresh(), 0, 0);
-    let Some(source) = source else {
+    let Some(source @ Source { text, format, .. }) = source else {
         return Ok(encoder.map(|it| Field::invented(it, unique, draw)));
     };
-    let field = match encoder {
-        Some(it) => Template::json(&source.text, table, draw).map(|json| Field::Encoded(json, it)),
-        None => Template::guessed(&source.text, table, draw).map(Field::Text),
+    let plain = || Template::plain(text, shared);
+    let field = match (encoder, format) {
+        (Some(it), _) => {
+            Template::json(text, shared, Some(&*it), draw).map(|json| Field::Encoded(json, it))
+        }
+        (None, Format::Json) => Template::json(text, shared, None, draw).map(Field::Json),
+        (None, Format::Long) => plain().map(|it| Field::Integer(it, 8)),
+        (None, Format::Int) => plain().map(|it| Field::Integer(it, 4)),
+        // It never falls back to text, in which nothing would be escaped.
+        (None, Format::Auto) if has_json_syntax(text) == Ok(true) => {
+            let advice = |why| format!("{why}; if it is no JSON, pass --{part}-format text");
+            Template::json(text, shared, None, draw).map(Field::Json).map_err(advice)
+        }
+        (None, Format::Auto | Format::Text) => plain().map(Field::Text),
     };
     field.map(Some).map_err(|why| source.refusal(&why))
+}
+
+/// The schema that `flag` names by its `subject`, or that its flag for `files` names.
+fn encoder(
+    schemas: Option<&dyn Schemas>,
+    flag: &str,
+    [subject, files, message]: [&str; 3],
+    id: i32,
+) -> Result<Option<Box<dyn Encoder>>> {
+    let message = Some(message).filter(|it| !it.is_empty());
+    let schemas = schemas.ok_or_else(|| "no schema registry is set".to_owned());
+    let (origin, found) = match (subject, files) {
+        ("", "") => return Ok(None),
+        (_, "") => {
+            let advice = if std::path::Path::new(subject).is_file() {
+                format!("; for a local file, pass {flag}-file")
+            } else {
+                String::new()
+            };
+            let found = schemas.and_then(|it| it.encoder(subject, message));
+            (format!("{flag} {subject}"), found.map_err(|why| why + &advice))
+        }
+        _ => {
+            let texts = schema_files(&format!("{flag}-file"), files)?;
+            let id = Some(id).filter(|it| *it > 0);
+            let found = schemas.and_then(|it| it.encoder_of_files(&texts, message, id));
+            (format!("{flag}-file {files}"), found)
+        }
+    };
+    found.map(Some).map_err(|why| refusal(&origin, &why))
 }
 
 impl Templates {
     /// Reads the files and schemas of `load`, and checks that they give valid records.
     pub(crate) fn load(load: &Scenario, schemas: Option<&dyn Schemas>) -> Result<Self> {
         let unique = load.match_places()?.map(|it| it.0);
-        let Sources { key, value, headers, table } = Sources::read(load, unique.as_ref())?;
-        let encoder = |flag: &str, subject: &str, message: &str| {
-            let message = Some(message).filter(|it| !it.is_empty());
-            let find = || schemas.ok_or("no schema registry is set")?.encoder(subject, message);
-            let found = (!subject.is_empty()).then(find).transpose();
-            found.map_err(|why: String| refusal(&format!("{flag} {subject}"), &why))
-        };
-        let key_encoder = encoder("--key-schema", &load.key_schema, "")?;
-        let value_encoder = encoder("--schema", &load.schema, &load.message)?;
+        let Sources { key, value, headers, shared } = Sources::read(load, unique.as_ref())?;
+        let of_key = [&*load.key_schema, &load.key_schema_file, ""];
+        let key_encoder = encoder(schemas, "--key-schema", of_key, load.key_schema_id)?;
+        let of_value = [&*load.schema, &load.schema_file, &load.message];
+        let value_encoder = encoder(schemas, "--schema", of_value, load.schema_id)?;
         let whole_key = (unique == Some(Place::Key)).then(Path::default);
         let path = if let Some(Place::Field(path)) = &unique { Some(path) } else { None };
         let header = |(name, source): (String, Source)| {
-            let template = Template::plain(&source.text, &table);
+            let template = Template::plain(&source.text, &shared);
             Ok((name, Field::Text(template.map_err(|why| source.refusal(&why))?)))
         };
         let templates = Self {
-            key: field(key.as_ref(), key_encoder, whole_key.as_ref(), &table)?,
-            value: field(value.as_ref(), value_encoder, path, &table)?,
+            key: field(("key", key.as_ref()), key_encoder, whole_key.as_ref(), &shared)?,
+            value: field(("value", value.as_ref()), value_encoder, path, &shared)?,
             headers: headers.into_iter().map(header).collect::<Result<_>>()?,
+            tombstones: load.tombstones,
             seed: load.seed,
         };
-        templates.check(unique.as_ref(), &table).map(|()| templates)
+        templates.check(unique.as_ref(), &shared.table).map(|()| templates)
     }
 
-    /// Makes a record for each choice and each row, and finds its `unique` value again.
+    /// Makes a record for each choice and each row, and the first ones of the load. It finds the
+    /// `unique` value of each again.
     fn check(&self, unique: Option<&Place>, table: &Table) -> Result<()> {
         let cases = self.key.iter().chain(&self.value).map(Field::cases).fold(CHECKED, usize::max);
         let identity = Identity::fresh();
         let mut record = Record::default();
-        for index in 0..cases {
-            let draw = Draw { is_check: true, ..draw(identity, self.seed, index as u64) };
+        let of_load = (0..CHECKED).map(|index| (index, false));
+        for (index, is_check) in (0..cases).map(|index| (index, true)).chain(of_load) {
+            let draw = draw(identity, self.seed, index as u64);
+            let draw = Draw { is_check, is_validated: true, ..draw };
             self.fill(draw, &mut record).map_err(|(part, why)| {
                 let row = table.line_of(index).map(|it| format!(" with line {it} of --csv-file"));
-                refusal(
-                    &format!("the {part}{} does not fit its schema", row.unwrap_or_default()),
-                    &why,
-                )
+                refusal(&format!("the {part}{} cannot be encoded", row.unwrap_or_default()), &why)
             })?;
             let Some(place) = unique else { continue };
             let found = self.text_at(place, &record).and_then(|it| identity.find(it.as_bytes()));
@@ -166,6 +215,7 @@ impl Templates {
                 field.make(&mut draw, made.get_or_insert_default()).map_err(|why| (part, why))?;
             }
         }
+        record.is_tombstone = draw.named(TOMBSTONE).random.share() <= self.tombstones;
         record.headers.resize_with(self.headers.len(), Made::default);
         for ((_, field), made) in self.headers.iter().zip(&mut record.headers) {
             field.make(&mut draw, made).map_err(|why| ("header", why))?;
@@ -176,7 +226,7 @@ impl Templates {
     /// Makes the record with `index` in the load that has `identity`.
     pub(crate) fn make(&self, identity: Identity, index: u64, record: &mut Record) -> Result<()> {
         self.fill(draw(identity, self.seed, index), record).map_err(|(part, _)| {
-            ClientError::invalid(format!("the {part} of record {index} does not fit its schema"))
+            ClientError::invalid(format!("the {part} of record {index} cannot be encoded"))
         })
     }
 
@@ -212,10 +262,12 @@ impl Templates {
         for (number, record) in (1..).zip(self.first(count)?) {
             lines.push(format!("Record {number}"));
             let names = self.headers.iter().map(|it| format!("header {}", it.0));
+            let value = record.value.iter().filter(|_| !record.is_tombstone);
             let parts = (record.key.iter().map(|it| ("key".to_owned(), it)))
                 .chain(names.zip(&record.headers))
-                .chain(record.value.iter().map(|it| ("value".to_owned(), it)));
+                .chain(value.map(|it| ("value".to_owned(), it)));
             lines.extend(parts.map(|(name, made)| format!("  {name}: {}", made.text())));
+            lines.extend(record.is_tombstone.then(|| "  no value: a tombstone".to_owned()));
         }
         Ok(lines.iter().map(|it| escape_controls(it).into_owned()).collect())
     }

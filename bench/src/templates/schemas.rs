@@ -1,16 +1,31 @@
-//! What templates and replies need of a schema registry. The benchmark itself knows no format.
+//! What templates and replies need of schemas. The benchmark itself knows no format.
 
 use std::fmt::Debug;
 
 use millrace_client::registry::Frame;
 
-/// A schema registry. Each error is a clause for a person.
+/// A step into a record as JSON: an object's key, or `None` for an array's item.
+pub type Step = Option<String>;
+
+/// The formats, and perhaps a schema registry. Each error is a clause for a person.
 pub trait Schemas: Debug + Send + Sync {
     /// The schema `SUBJECT` or `SUBJECT:VERSION`, and with Protobuf its `message`.
     ///
     /// # Errors
     /// If the registry cannot be reached or lacks it.
     fn encoder(&self, subject: &str, message: Option<&str>) -> Result<Box<dyn Encoder>, String>;
+
+    /// The schema in the first of `files`, which uses the later ones. Each is a path and a text.
+    /// Its records start with `id`, or are plain without one.
+    ///
+    /// # Errors
+    /// If it is no valid schema.
+    fn encoder_of_files(
+        &self,
+        files: &[(String, String)],
+        message: Option<&str>,
+        id: Option<i32>,
+    ) -> Result<Box<dyn Encoder>, String>;
 
     /// A key or a value as JSON.
     ///
@@ -19,13 +34,26 @@ pub trait Schemas: Debug + Send + Sync {
     fn decode(&self, frame: &Frame<'_>) -> Result<String, String>;
 }
 
-/// One schema of a registry.
+/// One schema.
 pub trait Encoder: Debug + Send + Sync {
-    /// The key or value for `json`, with the schema's ID in front.
+    /// The key or value for `json`, after the schema's ID if it has one. A record of a JSON Schema
+    /// is `json` itself, so it is compared with the schema only if it `is_validated`.
     ///
     /// # Errors
     /// If `json` does not fit the schema.
-    fn encode(&self, json: &str) -> Result<Vec<u8>, String>;
+    fn encode(&self, json: &str, is_validated: bool) -> Result<Vec<u8>, String>;
+
+    /// The inverse, of the bytes after the ID.
+    ///
+    /// # Errors
+    /// If they do not fit the schema. The error quotes nothing of them.
+    fn decode(&self, data: &[u8]) -> Result<String, String>;
+
+    /// Whether the field at `path` takes the value `json`.
+    ///
+    /// # Errors
+    /// If it certainly does not. `false` may also mean that the rest of the record decides.
+    fn takes(&self, path: &[Step], json: &str) -> Result<bool, String>;
 
     /// A valid record as JSON, made from the numbers of `random`.
     ///

@@ -5,46 +5,64 @@ use std::path::Path;
 use millrace_base::text::{self, FileKind, escape_controls};
 use millrace_client::error::{ClientError, Result};
 
-use super::{table::Table, template::columns};
+use super::{
+    syntax::Names,
+    table::Table,
+    template::{Shared, Template},
+};
 use crate::{
     csv_rows::Separator,
-    scenario::{Place, Scenario},
+    scenario::{Format, Place, Scenario},
     settings::setting,
 };
 
-/// The template of a key or a header that only carries the unique value.
-const UNIQUE: &str = "{{uuid}}";
+/// The extensions that give a template's format.
+const FORMATS: [(&str, Format); 3] =
+    [("json", Format::Json), ("txt", Format::Text), ("xml", Format::Text)];
 
-/// How the name of a template's file may end.
-const EXTENSIONS: [&str; 7] = ["json", "txt", "xml", "tmpl", "tpl", "template", "mustache"];
+/// The extensions that may follow them, as in `order.json.tmpl`.
+const SUFFIXES: [&str; 4] = ["tmpl", "tpl", "template", "mustache"];
 
 /// A template's text, and what an error calls it.
 pub(crate) struct Source {
-    origin: String,
+    pub(crate) origin: String,
     pub(crate) text: String,
+    /// As it is stated, or as the file's name says.
+    pub(crate) format: Format,
 }
 
 pub(crate) fn refusal(origin: &str, cause: &str) -> ClientError {
     ClientError::invalid(escape_controls(&format!("{origin}: {cause}")))
 }
 
+/// The format that the name of a template's file gives.
+fn format_of(file: &Path) -> Option<Format> {
+    if SUFFIXES.iter().any(|it| text::has_extension(file, it)) {
+        return format_of(&file.with_extension("")).or(Some(Format::Auto));
+    }
+    FORMATS.iter().find(|it| text::has_extension(file, it.0)).map(|it| it.1)
+}
+
 impl Source {
     /// `given` is the text itself, or a file's name, which may follow an `@`.
-    fn of_flag(flag: &str, given: &str) -> Result<Option<Self>> {
+    fn of_flag(flag: &str, given: &str, format: Format) -> Result<Option<Self>> {
         let is_named = !given.contains(['{', '"', '<'])
-            && (given.contains('/') || EXTENSIONS.iter().any(|it| text::has_extension(given, it)));
+            && (given.contains('/') || format_of(given.as_ref()).is_some());
         let is_file = is_named || Path::new(given).is_file();
         let Some(file) = given.strip_prefix('@').or(is_file.then_some(given)) else {
-            let own = || Self { origin: flag.to_owned(), text: given.to_owned() };
+            let own = || Self { origin: flag.to_owned(), text: given.to_owned(), format };
             return Ok((!given.is_empty()).then(own));
         };
         let text = read(flag, file, FileKind::Payload)?;
         let text = text.trim_end_matches('\n').to_owned();
-        Ok(Some(Self { origin: format!("{flag} {file}"), text }))
+        let format = format_of(file.as_ref()).filter(|_| format == Format::Auto).unwrap_or(format);
+        Ok(Some(Self { origin: format!("{flag} {file}"), text, format }))
     }
 
-    fn unique() -> Self {
-        Self { origin: "--match".to_owned(), text: UNIQUE.to_owned() }
+    /// The template of a key or a header that only carries the unique value.
+    fn unique(format: Format) -> Self {
+        let text = if matches!(format, Format::Long | Format::Int) { "{{id}}" } else { "{{uuid}}" };
+        Self { origin: "--match".to_owned(), text: text.to_owned(), format }
     }
 
     pub(crate) fn refusal(&self, cause: &str) -> ClientError {
@@ -56,40 +74,52 @@ fn read(flag: &str, file: &str, kind: FileKind) -> Result<String> {
     text::read(Path::new(file), kind).map_err(|it| ClientError::invalid(format!("{flag} {it}")))
 }
 
-/// All templates of a load, and the columns that they name.
+/// All templates of a load, and the names and columns that they share.
 pub(crate) struct Sources {
     pub(crate) key: Option<Source>,
     pub(crate) value: Option<Source>,
     pub(crate) headers: Vec<(String, Source)>,
-    pub(crate) table: Table,
+    pub(crate) shared: Shared,
 }
 
 impl Sources {
     /// Adds the key or the header that is to be `unique`, unless the load has its own.
     pub(crate) fn read(load: &Scenario, unique: Option<&Place>) -> Result<Self> {
-        let needs_key = unique == Some(&Place::Key) && load.key_schema.is_empty();
-        let key = Source::of_flag("--key-template", &load.key_template)?;
-        let key = key.or(needs_key.then(Source::unique));
-        let value = Source::of_flag("--value-template", &load.value_template)?;
+        let needs_key = unique == Some(&Place::Key) && !load.has_key_schema();
+        let key = Source::of_flag("--key-template", &load.key_template, load.key_format)?;
+        let key = key.or(needs_key.then(|| Source::unique(load.key_format)));
+        let value = Source::of_flag("--value-template", &load.value_template, load.value_format)?;
         let mut headers = Vec::new();
         for header in &load.header {
             let (name, text) = setting("--header", header)?;
-            let source = Source { origin: format!("--header {name}"), text: text.to_owned() };
-            headers.push((name.to_owned(), source));
+            let origin = format!("--header {name}");
+            headers.push((
+                name.to_owned(),
+                Source { origin, text: text.into(), format: Format::Text },
+            ));
         }
         if let Some(Place::Header(name)) = unique
             && headers.iter().all(|it| it.0 != *name)
         {
-            headers.push((name.clone(), Source::unique()));
+            headers.push((name.clone(), Source::unique(Format::Text)));
         }
+        let all = || key.iter().chain(&value).chain(headers.iter().map(|it| &it.1));
+        let mut names = Names::default();
+        all().try_for_each(|it| names.add(&it.text).map_err(|why| it.refusal(&why)))?;
         let mut wanted = Vec::new();
-        for source in key.iter().chain(&value).chain(headers.iter().map(|it| &it.1)) {
-            wanted.extend(columns(&source.text).map_err(|why| source.refusal(&why))?);
+        for it in all() {
+            wanted.extend(Template::columns(&it.text, &names).map_err(|why| it.refusal(&why))?);
         }
         wanted.sort_unstable();
         wanted.dedup();
-        Ok(Self { key, value, headers, table: table(load, &wanted)? })
+        Ok(Self { key, value, headers, shared: Shared { names, table: table(load, &wanted)? } })
     }
+}
+
+/// The path and the text of each file in a list with commas.
+pub(crate) fn schema_files(flag: &str, list: &str) -> Result<Vec<(String, String)>> {
+    let named = |file: &str| Ok((file.to_owned(), read(flag, file, FileKind::Json)?));
+    list.split(',').map(str::trim).map(named).collect()
 }
 
 fn table(load: &Scenario, wanted: &[String]) -> Result<Table> {

@@ -11,7 +11,7 @@ use crate::{
 const TITLE_ROWS_MAX: usize = 20;
 
 /// The wanted columns of the rows after the header. There is at least one row.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Table {
     names: Vec<String>,
     rows: Vec<Row>,

@@ -1,23 +1,42 @@
 //! Text with placeholders. In JSON, each placeholder is escaped for the place where it stands.
 
+use millrace_client::murmur2::murmur2;
 use serde::de::IgnoredAny;
 use serde_json::Value;
 
 use super::{
+    Encoder,
     placeholder::{Draw, Placeholder},
+    schemas::Step,
+    syntax::{Names, Written, split},
     table::Table,
 };
 use crate::quantity::Parsed;
 
+/// A string that no template has, as a value and as JSON writes it.
+const MARK: [&str; 2] = ["\0mark", "\\u0000mark"];
+
+/// What all templates of a load share.
+#[derive(Debug, Default)]
+pub(crate) struct Shared {
+    pub(crate) names: Names,
+    pub(crate) table: Table,
+}
+
 #[derive(Debug)]
-enum Part {
-    Text(String),
-    Placeholder(Placeholder),
+struct Slot {
+    placeholder: Placeholder,
+    /// The hash of its name. Slots with the same name have the same value in a record.
+    name: Option<u64>,
 }
 
 /// A template that is ready to give records.
 #[derive(Debug)]
-pub(crate) struct Template(Vec<Part>);
+pub(crate) struct Template {
+    /// The text before each slot, and after the last.
+    texts: Vec<String>,
+    slots: Vec<Slot>,
+}
 
 /// How a placeholder's text is written.
 #[derive(Clone, Copy, PartialEq)]
@@ -27,44 +46,20 @@ enum Context {
     JsonValue,
 }
 
-/// The parts of `text` as they are written.
-fn parts(text: &str) -> Parsed<Vec<Part>> {
-    let mut parts = Vec::new();
-    let mut rest = text;
-    while let Some(first) = rest.find("{{") {
-        // Of three braces, the first opens a JSON object.
-        let open = first + usize::from(rest[first..].starts_with("{{{"));
-        let line = || text[..text.len() - rest.len() + open].matches('\n').count() + 1;
-        let (inside, after) = close(&rest[open + 2..])
-            .ok_or_else(|| format!("line {}: a placeholder lacks its closing braces", line()))?;
-        let placeholder = Placeholder::parse(inside)
-            .map_err(|why| format!("line {}: {{{{{inside:.40}}}}}: {why}", line()))?;
-        parts.extend([Part::Text(rest[..open].to_owned()), Part::Placeholder(placeholder)]);
-        rest = after;
-    }
-    parts.push(Part::Text(rest.to_owned()));
-    Ok(parts)
+/// Whether `text` could be meant as JSON that needs escaping.
+pub(crate) fn has_json_syntax(text: &str) -> Parsed<bool> {
+    let (all, last) = split(text)?;
+    let mut texts = all.iter().map(|it| it.before).chain([last]);
+    Ok(text.trim_start().starts_with('"') || texts.any(|it| it.contains(['{', '['])))
 }
 
-/// Splits `text` at the braces that close a placeholder. A choice may have braces of its own.
-fn close(text: &str) -> Option<(&str, &str)> {
-    let mut depth = 0_usize;
-    for (at, brace) in text.match_indices(['{', '}']) {
-        if depth == 0 && text[at..].starts_with("}}") {
-            return Some((&text[..at], &text[at + 2..]));
-        }
-        depth = if brace == "{" { depth + 1 } else { depth.saturating_sub(1) };
-    }
-    None
-}
-
-/// The columns of the CSV file that `text` names.
-pub(crate) fn columns(text: &str) -> Parsed<Vec<String>> {
-    let name = |part| match part {
-        Part::Placeholder(Placeholder::Column { name, .. }) => Some(name),
-        _ => None,
-    };
-    Ok(parts(text)?.into_iter().filter_map(name).collect())
+/// The error has the line.
+pub(crate) fn check_json(text: &str) -> Parsed<()> {
+    serde_json::from_str::<IgnoredAny>(text).map(drop).map_err(|error| {
+        let cause = error.to_string();
+        let cause = cause.split(" at line ").next().unwrap_or_default();
+        format!("line {}: the template does not give valid JSON: {cause}", error.line())
+    })
 }
 
 impl Context {
@@ -83,117 +78,188 @@ impl Context {
         }
     }
 
-    /// Escapes the choices of `placeholder`, or gives it its cells.
-    fn fill(self, placeholder: &mut Placeholder, table: &Table) -> Parsed<()> {
-        const ADVICE: &str =
-            "is not a JSON number such as 1234.5, so put the placeholder in quotes";
-        match placeholder {
-            Placeholder::Choice(all) => {
-                for it in all {
-                    *it = self.escape(it).ok_or_else(|| format!("the choice {it:.40} {ADVICE}"))?;
+    fn write(self, text: &str) -> Parsed<String> {
+        self.escape(text).ok_or_else(|| {
+            format!(
+                "{text:.40} is not a JSON number such as 1234.5, so put the placeholder in quotes"
+            )
+        })
+    }
+
+    /// `text` as the JSON value that the field at `path` takes. It is null if it is empty, and
+    /// otherwise as the template has it, with or without quotes, unless only the other way fits.
+    fn write_for(self, text: &str, schema: &dyn Encoder, path: &[Step]) -> Parsed<String> {
+        let string = Value::from(text).to_string();
+        let bare = Self::JsonValue.escape(text);
+        let mut spellings = [bare.as_ref(), Some(&string)];
+        if self == Self::JsonString && !text.is_empty() {
+            spellings.reverse();
+        }
+        let mut refusal = None;
+        for json in spellings.into_iter().flatten() {
+            match schema.takes(path, json) {
+                Ok(true) => return Ok(json.clone()),
+                Err(why) if refusal.is_none() || *json != string => refusal = Some(why),
+                _ => {}
+            }
+        }
+        match refusal {
+            Some(why) => Err(format!("does not fit the schema: {why}")),
+            None if self == Self::JsonString => Ok(string),
+            None => self.write(text),
+        }
+    }
+}
+
+impl Slot {
+    /// Gives the choices, the cells or the format of a time the form that `write` gives them.
+    fn fill(&mut self, table: &Table, write: impl Fn(&str) -> Parsed<String>) -> Parsed<()> {
+        match &mut self.placeholder {
+            Placeholder::Choice { texts, .. } => {
+                for it in texts {
+                    *it = write(it).map_err(|why| format!("the choice {why}"))?;
                 }
             }
             Placeholder::Column { name, cells } => {
                 for (line, cell) in table.column(name) {
-                    cells.push(self.escape(cell).ok_or_else(|| {
-                        format!("in line {line} of --csv-file, the {name} {cell:.40} {ADVICE}")
-                    })?);
+                    let place = |why| format!("in line {line} of --csv-file, the {name} {why}");
+                    cells.push(write(cell).map_err(place)?);
                 }
             }
+            Placeholder::FormattedTime(format) => *format = write(format)?,
             _ => {}
         }
         Ok(())
     }
 }
 
+/// The steps to the value that is [`MARK`].
+fn find_mark(value: &Value) -> Option<Vec<Step>> {
+    let within = |step: Step, inner| Some([vec![step], find_mark(inner)?].concat());
+    match value {
+        Value::Array(items) => items.iter().find_map(|it| within(None, it)),
+        Value::Object(all) => all.iter().find_map(|(key, it)| within(Some(key.clone()), it)),
+        _ => (value == MARK[0]).then(Vec::new),
+    }
+}
+
 impl Template {
+    /// Its columns have no cells yet, and nothing is escaped.
+    fn parse(text: &str, names: &Names) -> Parsed<Self> {
+        let (all, last) = split(text)?;
+        let slot = |written: &Written<'_>| {
+            let (name, inside) = names.resolve(written);
+            let placeholder = Placeholder::parse(inside).map_err(|why| written.refusal(&why))?;
+            Ok(Slot { placeholder, name: name.map(|it| murmur2(it.as_bytes()).into()) })
+        };
+        Ok(Self {
+            texts: all.iter().map(|it| it.before).chain([last]).map(str::to_owned).collect(),
+            slots: all.iter().map(slot).collect::<Parsed<_>>()?,
+        })
+    }
+
+    /// The columns of the CSV file that `text` names.
+    pub(crate) fn columns(text: &str, names: &Names) -> Parsed<Vec<String>> {
+        let name = |slot: Slot| match slot.placeholder {
+            Placeholder::Column { name, .. } => Some(name),
+            _ => None,
+        };
+        Ok(Self::parse(text, names)?.slots.into_iter().filter_map(name).collect())
+    }
+
     /// Text in which nothing is escaped.
-    pub(crate) fn plain(text: &str, table: &Table) -> Parsed<Self> {
-        let mut parts = parts(text)?;
-        for part in &mut parts {
-            if let Part::Placeholder(it) = part {
-                Context::Plain.fill(it, table)?;
-            }
+    pub(crate) fn plain(text: &str, shared: &Shared) -> Parsed<Self> {
+        let mut template = Self::parse(text, &shared.names)?;
+        for slot in &mut template.slots {
+            slot.fill(&shared.table, |it| Context::Plain.write(it))?;
         }
-        Ok(Self(parts))
+        Ok(template)
     }
 
-    /// JSON, which `draw` is used to check. A template of several lines loses its indentation, as a
-    /// serializer would send it.
-    pub(crate) fn json(text: &str, table: &Table, draw: &mut Draw) -> Parsed<Self> {
-        let written = Self::json_as(text, table, false)?;
+    /// JSON, which `draw` is used to check. A template with a schema or with several lines loses
+    /// its spaces, as a serializer would send it.
+    pub(crate) fn json(
+        text: &str,
+        shared: &Shared,
+        schema: Option<&dyn Encoder>,
+        draw: &mut Draw,
+    ) -> Parsed<Self> {
+        let mut template = Self::parse(text, &shared.names)?;
+        for (at, context) in template.scan(false).into_iter().enumerate() {
+            if context == Context::JsonValue
+                && template.slots.get(at).is_some_and(|it| it.placeholder.is_string())
+            {
+                template.texts[at].push('"');
+                template.texts[at + 1].insert(0, '"');
+            }
+        }
+        let contexts = template.scan(false);
+        let fields = (0..template.slots.len())
+            .map(|at| schema.and_then(|it| Some((it, template.path_of(at, &contexts)?))));
+        for (at, field) in Vec::from_iter(fields).into_iter().enumerate() {
+            let context = contexts[at];
+            let Some((schema, path)) = field else {
+                template.slots[at].fill(&shared.table, |it| context.write(it))?;
+                continue;
+            };
+            template.slots[at].fill(&shared.table, |it| context.write_for(it, schema, &path))?;
+            if context == Context::JsonString {
+                template.texts[at].pop();
+                template.texts[at + 1].remove(0);
+            }
+        }
         let mut sample = String::new();
-        written.push(draw, &mut sample);
-        serde_json::from_str::<IgnoredAny>(&sample).map_err(|error| {
-            let cause = error.to_string();
-            let cause = cause.split(" at line ").next().unwrap_or_default();
-            format!("line {}: the template does not give valid JSON: {cause}", error.line())
-        })?;
-        if text.contains('\n') { Self::json_as(text, table, true) } else { Ok(written) }
+        template.push(draw, &mut sample);
+        check_json(&sample)?;
+        template.scan(schema.is_some() || text.contains('\n'));
+        Ok(template)
     }
 
-    fn json_as(text: &str, table: &Table, is_compact: bool) -> Parsed<Self> {
-        let mut done = Vec::new();
-        let mut context = Context::JsonValue;
-        for part in parts(text)? {
-            match part {
-                Part::Text(mut text) => {
-                    let mut is_escaped = false;
-                    text.retain(|letter| {
-                        if letter == '"' && !is_escaped {
-                            let is_open = context == Context::JsonString;
-                            context =
-                                if is_open { Context::JsonValue } else { Context::JsonString };
-                        }
-                        is_escaped = letter == '\\' && !is_escaped;
-                        !(is_compact && context == Context::JsonValue && letter.is_whitespace())
-                    });
-                    done.push(Part::Text(text));
-                }
-                Part::Placeholder(mut it) => {
-                    context.fill(&mut it, table)?;
-                    let needs_quotes = context == Context::JsonValue && it.is_string();
-                    let quote = || needs_quotes.then(|| Part::Text("\"".to_owned()));
-                    done.extend(
-                        [quote(), Some(Part::Placeholder(it)), quote()].into_iter().flatten(),
-                    );
-                }
-            }
-        }
-        Ok(Self(done))
+    /// The context after each text. It removes the spaces outside strings if it `is_compact`.
+    fn scan(&mut self, is_compact: bool) -> Vec<Context> {
+        let mut is_string = false;
+        let scan = |text: &mut String| {
+            let mut is_escaped = false;
+            text.retain(|letter| {
+                is_string ^= letter == '"' && !is_escaped;
+                is_escaped = letter == '\\' && !is_escaped;
+                !is_compact || is_string || !letter.is_whitespace()
+            });
+            if is_string { Context::JsonString } else { Context::JsonValue }
+        };
+        self.texts.iter_mut().map(scan).collect()
     }
 
-    /// JSON if `text` starts as an object, or is a valid array or string. Otherwise plain text.
-    pub(crate) fn guessed(text: &str, table: &Table, draw: &mut Draw) -> Parsed<Self> {
-        let starts_object = |it: &[u8]| it.starts_with(b"{") && !it.starts_with(b"{{");
-        match text.trim_start().as_bytes() {
-            start if starts_object(start) => Self::json(text, table, draw),
-            [b'[', rest @ ..] if starts_object(rest.trim_ascii_start()) => {
-                Self::json(text, table, draw)
-            }
-            [b'[' | b'"', ..] => {
-                Self::json(text, table, draw).or_else(|_| Self::plain(text, table))
-            }
-            _ => Self::plain(text, table),
+    /// Where the record has the slot `wanted`, if that is a choice or a cell, and a whole value.
+    fn path_of(&self, wanted: usize, contexts: &[Context]) -> Option<Vec<Step>> {
+        use Placeholder::{Choice, Column};
+        matches!(self.slots[wanted].placeholder, Choice { .. } | Column { .. }).then_some(())?;
+        let mut sample = self.texts[0].clone();
+        for (at, text) in self.texts[1..].iter().enumerate() {
+            let quote = if contexts[at] == Context::JsonValue { "\"" } else { "" };
+            sample.extend(if at == wanted { [quote, MARK[1], quote] } else { ["", "1", ""] });
+            sample.push_str(text);
         }
+        find_mark(&serde_json::from_str(&sample).ok()?)
     }
 
     pub(crate) fn has_id(&self) -> bool {
-        self.0.iter().any(|it| matches!(it, Part::Placeholder(Placeholder::Id)))
+        self.slots.iter().any(|it| matches!(it.placeholder, Placeholder::Id))
     }
 
     /// How many records a check needs to meet every choice and every row.
     pub(crate) fn cases(&self) -> usize {
-        let cases = |part: &Part| if let Part::Placeholder(it) = part { it.cases() } else { 1 };
-        self.0.iter().map(cases).max().unwrap_or(1)
+        self.slots.iter().map(|it| it.placeholder.cases()).max().unwrap_or(1)
     }
 
     pub(crate) fn push(&self, draw: &mut Draw, out: &mut String) {
-        for part in &self.0 {
-            match part {
-                Part::Text(text) => out.push_str(text),
-                Part::Placeholder(it) => it.push(draw, out),
+        out.push_str(&self.texts[0]);
+        for (Slot { placeholder, name }, text) in self.slots.iter().zip(&self.texts[1..]) {
+            match name {
+                Some(name) => placeholder.push(&mut draw.named(*name), out),
+                None => placeholder.push(draw, out),
             }
+            out.push_str(text);
         }
     }
 }

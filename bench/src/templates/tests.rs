@@ -5,15 +5,23 @@ use std::collections::BTreeSet;
 use serde_json::Value;
 
 use super::*;
-use crate::csv_rows::Separator;
+use crate::{csv_rows::Separator, quantity::Parsed};
 
 const COMMA: Separator = Separator::COMMA;
 
-fn render(text: &str, table: &Table, index: u64) -> std::result::Result<String, String> {
-    let mut draw = draw(Identity::new(7), 1, index);
-    let mut out = String::new();
-    Template::guessed(text, table, &mut draw)?.push(&mut draw, &mut out);
-    Ok(out)
+fn render_as(text: &str, format: Format, table: &Table, index: u64) -> Parsed<String> {
+    let mut shared = Shared { table: table.clone(), ..Shared::default() };
+    shared.names.add(text)?;
+    let source = Source { origin: String::new(), text: text.to_owned(), format };
+    let field =
+        field(("value", Some(&source)), None, None, &shared).map_err(|it| it.to_string())?;
+    let mut made = Made::default();
+    field.expect("a template").make(&mut draw(Identity::new(7), 1, index), &mut made)?;
+    Ok(made.text().to_owned())
+}
+
+fn render(text: &str, table: &Table, index: u64) -> Parsed<String> {
+    render_as(text, Format::Auto, table, index)
 }
 
 fn plain(text: &str, index: u64) -> String {
@@ -60,6 +68,34 @@ fn each_placeholder_gives_its_kind_of_value() {
 }
 
 #[test]
+fn numbers_and_times_have_their_formats_and_a_name_has_one_value() {
+    assert_eq!(plain("{{seq %04d}} {{seq 254 %x}} {{number 10 10 %02X}}", 1), "0002 ff 0A");
+    assert_eq!(plain("[{{seq %02d}}, {{time \"%%\" %z}}]", 0), r#"["01", "\"%\" +0000"]"#);
+    assert_eq!(plain("{{choice a=1:2}} {{weighted 12:30: 5%}}", 0), "a=1:2 12:30");
+    let text = "{{a}} {{a = number 1 1000000}} {{b = number 1 1000000}} {{number 1 1000000}}";
+    let records = Vec::from_iter((0..50).map(|index| plain(text, index)));
+    let words = Vec::from_iter(records.iter().flat_map(|it| it.split(' ')));
+    assert!(words.chunks(4).all(|it| it[0] == it[1]), "{records:?}");
+    assert_eq!(BTreeSet::from_iter(words).len(), 150);
+}
+
+#[test]
+fn skewed_numbers_follow_the_law_of_zipf() {
+    let mut random = Random::new(1);
+    for skew in [0.3, 1.0, 1.5, 10.0] {
+        let range = numbers::Range::parse(&["1", "5", "skew", &skew.to_string()]).expect("a range");
+        let drawn = Vec::from_iter((0..40_000).map(|_| range.draw(&mut random)));
+        let weights = [1.0_f64, 2.0, 3.0, 4.0, 5.0].map(|it| it.powf(-skew));
+        for (number, weight) in (0..).zip(weights) {
+            let share = drawn.iter().filter(|it| **it == number).count() as f64 / 40_000.0;
+            assert!((share - weight / weights.iter().sum::<f64>()).abs() < 0.01, "{skew}: {share}");
+        }
+    }
+    let widest = plain("{{number -9223372036854775808 9223372036854775807 skew 0.01}}", 0);
+    assert!(widest.parse::<i64>().is_ok(), "{widest}");
+}
+
+#[test]
 fn json_stays_valid_whatever_a_cell_holds_and_other_text_is_not_escaped() {
     let cell = "a \"b\" \\ \n\t\u{1} é {{seq}}";
     let file = format!("text,flag\n\"{}\",TRUE\n", cell.replace('"', "\"\""));
@@ -68,7 +104,10 @@ fn json_stays_valid_whatever_a_cell_holds_and_other_text_is_not_escaped() {
     let json: Value = serde_json::from_str(&render(text, &table, 0).expect(text)).expect("JSON");
     assert_eq!((&json["a\""], &json["b"]), (&format!("<{cell}>").into(), &true.into()));
     assert!(json["c"]["d"].is_string());
-    assert_eq!(render("[INFO] \"{{csv text}}\"", &table, 0), Ok(format!("[INFO] \"{cell}\"")));
+    assert_eq!(
+        render_as("[INFO] \"{{csv text}}\"", Format::Text, &table, 0),
+        Ok(format!("[INFO] \"{cell}\""))
+    );
 }
 
 #[test]
@@ -80,6 +119,15 @@ fn a_mistake_in_a_template_is_named_with_its_line() {
         ("[ { \"a\": 1, } ]", "does not give valid JSON"),
         ("{{number 5 1}}", "the least and the greatest"),
         ("{{time days}}", "s, ms or us"),
+        ("{{time %Y-%}}", "a format of strftime"),
+        ("{{number 1 5 skew -1}}", "a skew up to 10"),
+        ("{{number 1.0 5 %03d}}", "for whole numbers a format"),
+        ("{{seq %0999999999d}}", "or a format"),
+        ("{{weighted a:1,b}}", "a weight after each choice"),
+        ("{{weighted a:0,b:0}}", "a weight after each choice"),
+        ("{{a = seq}}\n{{a = id}}", "line 2: {{a = id}}: a is defined already"),
+        ("{{user = seq}} {{usre}}", "or a name that"),
+        ("[INFO] {{seq}}", "pass --value-format text"),
         ("{\n\"a\": 1,\n}", "line 3: the template does not give valid JSON"),
         ("{\"a\": {{choice x,y}}}", "put the placeholder in quotes"),
         ("{\"a\": {{csv price}}}", "line 3 of --csv-file, the price 12,50"),
@@ -131,7 +179,8 @@ fn no_text_makes_a_template_or_a_table_panic() {
             String::from_iter((0..random.below(9)).map(|_| pieces[random.below(pieces.len())]));
         let table =
             Table::parse(&text, COMMA, &["a"]).or_else(|_| Table::parse("a\n1", COMMA, &["a"]));
-        let is_known = template::columns(&text).is_ok_and(|it| it.iter().all(|it| it == "a"));
+        let is_known = Template::columns(&text, &syntax::Names::default())
+            .is_ok_and(|it| it.iter().all(|it| it == "a"));
         accepted += u32::from(is_known && render(&text, &table.expect("a table"), 5).is_ok());
     }
     assert!(accepted > 1_000, "{accepted}");

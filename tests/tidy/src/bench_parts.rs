@@ -54,7 +54,7 @@ const MODULES: [&str; 46] = [
 ];
 
 /// `bench/src/scenario/mod.rs` describes the layers.
-const SCENARIO: [&str; 33] = [
+const SCENARIO: [&str; 34] = [
     "choices",
     "activity",
     "fault",
@@ -68,6 +68,7 @@ const SCENARIO: [&str; 33] = [
     "file",
     "imitation",
     "clients",
+    "encoding",
     "application",
     "events",
     "records",

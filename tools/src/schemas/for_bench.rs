@@ -1,29 +1,32 @@
-//! The registry as the benchmark uses it, to encode its records and to decode the replies.
+//! The registry and the formats as the benchmark uses them, to encode records and decode replies.
 
 use std::{
+    borrow::Cow,
     collections::HashMap,
     fmt,
     sync::{Arc, Mutex, PoisonError},
 };
 
-use millrace_bench::templates::{self, Schemas};
+use millrace_bench::templates::{self, Schemas, Step};
 use millrace_formats::Codec;
 use millrace_net::client::registry::{Frame, SchemaId};
 
-use super::{Encoder, Named, Registry, records::KEPT_MAX};
+use super::{Encoder, Named, Registry, files, records::KEPT_MAX};
 
 /// A codec, or why a schema gives none. A failure is kept too, so that no reply waits for it again.
 type Found = Arc<Result<Codec, String>>;
 
+const NO_REGISTRY: &str = "no schema registry is set; pass --registry";
+
 pub(crate) struct BenchSchemas(Mutex<State>);
 
 struct State {
-    registry: Registry,
+    registry: Option<Registry>,
     codecs: HashMap<SchemaId, Found>,
 }
 
 impl BenchSchemas {
-    pub(crate) fn new(registry: Registry) -> Self {
+    pub(crate) fn new(registry: Option<Registry>) -> Self {
         Self(Mutex::new(State { registry, codecs: HashMap::new() }))
     }
 
@@ -33,8 +36,9 @@ impl BenchSchemas {
         if codecs.len() >= KEPT_MAX {
             codecs.clear();
         }
-        let find = || Arc::new(registry.codec(id).unwrap_or_else(|it| Err(it.to_string())));
-        codecs.entry(id).or_insert_with(find).clone()
+        let mut find =
+            || registry.as_mut().ok_or(NO_REGISTRY)?.codec(id).map_err(|it| it.to_string())?;
+        codecs.entry(id).or_insert_with(|| Arc::new(find())).clone()
     }
 }
 
@@ -52,7 +56,18 @@ impl Schemas for BenchSchemas {
     ) -> Result<Box<dyn templates::Encoder>, String> {
         let named: Named = subject.parse()?;
         let registry = &mut self.0.lock().unwrap_or_else(PoisonError::into_inner).registry;
-        Ok(Box::new(Encoder::new(registry, &named, message).map_err(|it| it.to_string())?))
+        let found = Encoder::new(registry.as_mut().ok_or(NO_REGISTRY)?, &named, message);
+        let (id, codec) = found.map_err(|it| it.to_string())?.into_parts();
+        Ok(Box::new(BenchEncoder::new(codec, Some(id))))
+    }
+
+    fn encoder_of_files(
+        &self,
+        files: &[(String, String)],
+        message: Option<&str>,
+        id: Option<i32>,
+    ) -> Result<Box<dyn templates::Encoder>, String> {
+        Ok(Box::new(BenchEncoder::new(files::codec(files, message)?, id)))
     }
 
     fn decode(&self, frame: &Frame<'_>) -> Result<String, String> {
@@ -66,12 +81,49 @@ impl Schemas for BenchSchemas {
     }
 }
 
-impl templates::Encoder for Encoder {
-    fn encode(&self, json: &str) -> Result<Vec<u8>, String> {
-        Self::encode(self, json.as_bytes())
+struct BenchEncoder {
+    codec: Codec,
+    id: Option<i32>,
+    /// What a record has only after an ID.
+    prefix: Vec<u8>,
+}
+
+impl BenchEncoder {
+    fn new(codec: Codec, id: Option<i32>) -> Self {
+        Self { prefix: codec.prefix(), codec, id }
+    }
+}
+
+impl fmt::Debug for BenchEncoder {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(out, "BenchEncoder({:?})", self.id)
+    }
+}
+
+impl templates::Encoder for BenchEncoder {
+    fn encode(&self, json: &str, is_validated: bool) -> Result<Vec<u8>, String> {
+        let data = match self.codec.is_json() && !is_validated {
+            true => Cow::Borrowed(json.as_bytes()),
+            false => self.codec.encode(json)?.into(),
+        };
+        Ok(self
+            .id
+            .map_or_else(|| data[self.prefix.len()..].to_vec(), |id| Frame::encode(id, &data)))
+    }
+
+    fn decode(&self, data: &[u8]) -> Result<String, String> {
+        let decoded = match self.id {
+            Some(_) => self.codec.decode(data),
+            None => self.codec.decode(&[&self.prefix, data].concat()),
+        };
+        decoded.map_err(|_| "it does not fit the schema of its file".to_owned())
+    }
+
+    fn takes(&self, path: &[Step], json: &str) -> Result<bool, String> {
+        self.codec.takes(path, json)
     }
 
     fn invent(&self, random: &mut dyn FnMut() -> u64) -> Result<String, String> {
-        self.codec().invent(random).map_err(|why| format!("{why}; pass a template"))
+        self.codec.invent(random).map_err(|why| format!("{why}; pass a template"))
     }
 }

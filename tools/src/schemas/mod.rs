@@ -1,6 +1,7 @@
 //! `millrace schemas`: the subjects of any registry with Confluent's API.
 
 mod address;
+mod files;
 mod for_bench;
 mod import;
 mod records;

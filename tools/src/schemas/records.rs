@@ -37,8 +37,8 @@ impl Encoder {
         Ok(Self { id, codec: Codec::for_writing(&source, message).map_err(|it| unusable(&it))? })
     }
 
-    pub(super) fn codec(&self) -> &Codec {
-        &self.codec
+    pub(super) fn into_parts(self) -> (i32, Codec) {
+        (self.id, self.codec)
     }
 
     /// The error says why `json` does not fit the schema.

@@ -38,10 +38,8 @@ const PRICE_REPLICAS: i16 = 3;
 const FAILED: &str = "some settings failed";
 
 /// The defaults of librdkafka that other loads replace with Java's, to make the clients comparable.
-const LIBRDKAFKA_DEFAULTS: [&str; 2] = [
-    "queue.buffering.max.kbytes=1048576",
-    "queue.buffering.max.messages=100000",
-];
+const LIBRDKAFKA_DEFAULTS: [&str; 2] =
+    ["queue.buffering.max.kbytes=1048576", "queue.buffering.max.messages=100000"];
 
 /// The loads of an exploration.
 struct Plan {

@@ -4,6 +4,7 @@ mod real_applications;
 mod records;
 mod replies;
 mod service;
+mod templates;
 mod watching;
 
 use std::{fs, process::Output};

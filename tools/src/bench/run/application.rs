@@ -33,25 +33,26 @@ pub(crate) struct Endpoints {
 }
 
 impl Endpoints {
-    /// The registry, if the load may need one. It is not contacted yet.
+    /// The formats, with the registry if the load may need one. That is not contacted yet.
     pub(crate) fn schemas(
         &self,
         load: &Scenario,
         lineup: &Lineup,
         file: Option<&Path>,
     ) -> Outcome<Option<Arc<dyn Schemas>>> {
+        let with = |registry| Ok(Some(Arc::new(BenchSchemas::new(registry)) as Arc<dyn Schemas>));
         let encodes = !load.schema.is_empty() || !load.key_schema.is_empty();
         if !encodes && load.reply_topic.is_empty() {
             let unused = |_| Err(Failure::line("--registry needs --schema or --reply-topic"));
-            return self.registry.as_ref().map_or(Ok(None), unused);
+            return self.registry.as_ref().map_or_else(|| with(None), unused);
         }
         let is_default = |it: &str| ["localhost:9092", "127.0.0.1:9092"].contains(&it);
         let is_local = lineup.targets.is_empty()
             && file.is_none()
             && lineup.bootstrap_server.as_deref().is_none_or(is_default);
         match schemas::connect(self.registry.as_deref(), file, None, is_local) {
-            Ok(registry) => Ok(Some(Arc::new(BenchSchemas::new(registry)))),
-            Err(_) if !encodes && self.registry.is_none() => Ok(None),
+            Ok(registry) => with(Some(registry)),
+            Err(_) if !encodes && self.registry.is_none() => with(None),
             Err(failure) => Err(failure),
         }
     }

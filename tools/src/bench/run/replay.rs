@@ -101,10 +101,12 @@ impl Replay {
             ("key_template", &scenario.key_template),
             ("value_template", &scenario.value_template),
             ("csv_file", &scenario.csv_file),
+            ("schema_file", &scenario.schema_file),
+            ("key_schema_file", &scenario.key_schema_file),
         ];
         if let Some((key, _)) = texts.iter().find(|it| !it.1.is_empty() && !is_given(it.0)) {
             return Err(Failure::line(format!(
-                "a result holds no template and no CSV file; pass --{} again",
+                "a result holds no template, CSV file or schema; pass --{} again",
                 key.replace('_', "-")
             )));
         }

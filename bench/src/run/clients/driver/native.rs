@@ -105,9 +105,12 @@ impl Writer {
     fn offer(&mut self, now: Instant, ticket: (Stamp, Duration)) -> Result<bool> {
         let (key, value, headers) = match &self.own {
             Some(own) => own.record(ticket.0),
-            None => self.stamper.record(ticket.0),
+            None => {
+                let (key, value, headers) = self.stamper.record(ticket.0);
+                (key, Some(value), headers)
+            }
         };
-        self.producer.offer(now, key, value, &headers, ticket)
+        self.producer.offer_nullable(now, key, value, &headers, ticket)
     }
 
     /// Sees to the sockets from `now` until it is `due`; returns the time.

@@ -28,15 +28,17 @@ impl OwnRecords {
     pub(crate) fn make(&mut self, stamp: Stamp) -> Result<usize> {
         self.application.make(stamp, &mut self.record)?;
         self.key = self.records.key(stamp).map(u64::to_be_bytes);
-        Ok(self.record.key().unwrap_or_default().len() + self.value(stamp).len())
+        Ok(self.record.key().unwrap_or_default().len()
+            + self.value(stamp).unwrap_or_default().len())
     }
 
-    fn value(&self, stamp: Stamp) -> &[u8] {
-        self.record.value().unwrap_or_else(|| self.records.value(stamp))
+    fn value(&self, stamp: Stamp) -> Option<&[u8]> {
+        let value = || self.record.value().unwrap_or_else(|| self.records.value(stamp));
+        (!self.record.is_tombstone).then(value)
     }
 
     /// The key, the value and the headers of the record that was made last.
-    pub(crate) fn record(&self, stamp: Stamp) -> (Option<&[u8]>, &[u8], Vec<Header<'_>>) {
+    pub(crate) fn record(&self, stamp: Stamp) -> (Option<&[u8]>, Option<&[u8]>, Vec<Header<'_>>) {
         let key = self.record.key().or(self.key.as_ref().map(|it| &it[..]));
         (key, self.value(stamp), self.application.templates().headers(&self.record))
     }
