@@ -59,7 +59,7 @@ impl<'t> Tape<'t> {
                     at += 1;
                 },
                 _ => {
-                    let is_inside = |it: &&u8| !matches!(it, ..=b' ' | b',' | b']' | b'}');
+                    let is_inside = |it: &&u8| !matches!(it, 0..=b' ' | b',' | b']' | b'}');
                     at += bytes[at..].iter().take_while(is_inside).count();
                 }
             }

@@ -132,7 +132,7 @@ pub(crate) fn number_text(value: &Value) -> Option<String> {
 /// Appends `text` as a JSON string.
 pub(crate) fn push_string(out: &mut String, text: &str) {
     // Without an early exit, the compiler tests many bytes at once.
-    match text.bytes().fold(false, |found, it| found | matches!(it, ..b' ' | b'"' | b'\\')) {
+    match text.bytes().fold(false, |found, it| found | matches!(it, 0..b' ' | b'"' | b'\\')) {
         true => out.push_str(&Value::from(text).to_string()),
         false => out.extend(["\"", text, "\""]),
     }
