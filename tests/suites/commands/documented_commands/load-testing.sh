@@ -11,7 +11,9 @@ run '--watch-group' "s/--duration 20/--duration 2 --warmup 0/; s/lag=30s/lag=900
 printed 'lag up to'
 run '--rate-steps' "s/:10s/:1s/g; s/--duration 30/--duration 3 --reply-timeout 120/; $valid_or_late"
 printed ' 0 unanswered'
-run '--dry-run'
+run '--csv-file'
 printed '^  key: Zoë$'
+run '--tombstones'
+printed '^  value: {"user": '
 run '--topic echo' "s|bench/order|$REPOSITORY/&|; s/--rate 50k --duration 60/--rate 20 --duration 1 --warmup 0 --reply-timeout 120/; $valid_or_late"
 printed ' 0 unanswered'
