@@ -71,7 +71,7 @@ fn a_template_gives_valid_json_unless_its_name_or_a_flag_says_text() {
     let commented = "// An order\n{\"to\": \"{{csv name}}\"}";
     let [json, suffixed, unnamed, text] =
         ["order.JSON", "order.json.tmpl", "order", "order.txt"].map(|it| shop.save(it, commented));
-    let words = shop.save("words.json", "to {{csv name}}");
+    let words = shop.save("words.json", "to \"{{csv name}}\"");
     for template in [&json, &suffixed, &unnamed, &words, commented, "[\"{{csv name}}\",]"] {
         for flag in ["--value-template", "--key-template"] {
             let said = shop.refusal("run --dry-run", &[flag, template, &csv]);
@@ -151,7 +151,7 @@ fn a_cell_gets_the_type_of_its_field() {
     for (from, to, cause) in [
         ("1.50", "\"1,50\"", "line 2 of --csv-file, the price"),
         ("\n2027-02-01", "\n01/02/2027", "such as 2027-01-31"),
-        ("1970-01-01T00:00:01Z", "", "line 3 of --csv-file, the at"),
+        ("1970-01-01T00:00:01Z,", ",hi", "line 3 of --csv-file, the at"),
     ] {
         shop.save("rows.csv", rows.replace(from, to));
         let said = shop.refusal("run --dry-run --schema=avro", &[template, &at, &csv]);
@@ -292,7 +292,7 @@ fn a_schema_file_gives_plain_records_or_those_of_a_registry() {
         (&shop.save("avro.json", avro_record(&[]).to_string()), "Avro needs .avsc"),
         (&shop.save("schema.txt", "\"long\""), "must end in .avsc"),
     ] {
-        let said = shop.refusal("run --schema-file", &[files, r#"--value-template={"in": {}}"#]);
+        let said = shop.refusal("run", &["--schema-file", files, r#"--value-template={"in": {}}"#]);
         assert!(said.contains(cause), "{said}");
     }
 }
