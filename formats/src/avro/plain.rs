@@ -1,4 +1,5 @@
-//! A model as one schema for `apache-avro`: with its references inlined, and no logical types.
+//! A model as one schema for `apache-avro`: with its references inlined, and without logical types
+//! and the defaults of fields.
 
 use std::collections::HashSet;
 
