@@ -372,6 +372,33 @@ groups:
           summary: "{{ $labels.instance }} has found a corrupt or missing object in the bucket"
           description: "Records may be lost. The log names the partition, and `millrace tier verify` checks the bucket. See Faults in docs/tiered-storage.md."
 
+      - alert: MillraceRegistryBehind
+        expr: millrace_registry_lag_seconds > 60
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "The schema registry of {{ $labels.instance }} has not caught up for {{ $value | humanizeDuration }}"
+          description: "It serves only the IDs that it knows. Request /subjects from it for the reason, and check the leader of _schemas with `millrace cluster health`."
+
+      - alert: MillraceRegistryFailing
+        expr: sum without (method, status) (increase(millrace_registry_requests_total{status=~"5.."}[2m])) > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Requests to the schema registry of {{ $labels.instance }} keep failing"
+          description: "Producers with a new schema cannot start. The responses give the reason, such as too few in-sync replicas of _schemas, or too many connections."
+
+      - alert: MillraceRegistryAlmostFull
+        expr: millrace_registry_usage_ratio > 0.8
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The schema registry of {{ $labels.instance }} is {{ $value | humanizePercentage }} full"
+          description: "A full registry refuses new versions. Find the client that keeps registering them, and delete unused ones permanently. See Schema registry in docs/reference/limits.md."
+
       - alert: MillraceCertificateExpiring
         expr: millrace_certificate_expiry_timestamp_seconds - time() < 14 * 86400
         for: 5m

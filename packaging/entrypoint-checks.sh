@@ -131,6 +131,18 @@ creates() {
   [ "$(inside sh -c 'cd /var/lib/millrace && echo [a-z]*-[0-9]')" = "$1" ]
 }
 
+# The worker that parses schemas must start without capabilities, and the schemas must be in the volume.
+check_registry() {
+  local flags=(-e MILLRACE_REGISTRY_LISTENER=:8081 --read-only --cap-drop=all -v schemas:/var/lib/millrace)
+  start "${flags[@]}"
+  podman exec --interactive single millrace schemas register --type avro greetings-value /dev/stdin <<< '"string"'
+  podman exec --interactive single millrace produce greetings --schema greetings-value <<< '"hello"'
+  start "${flags[@]}"
+  [ "$(inside millrace consume greetings --decode --from-beginning --max-messages 1)" = '"hello"' ]
+  remove_single
+  podman volume rm schemas > /dev/null
+}
+
 check_topics() {
   # The broker cannot reach the address that it advertises, as behind a port mapping.
   creates "in-0 in-1 out-0" -e KAFKA_CREATE_TOPICS="in:2:1, out:1:1" -e KAFKA_ADVERTISED_PORT=29092

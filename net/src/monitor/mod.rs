@@ -223,6 +223,7 @@ impl Monitor {
             status: self.quorum.get(),
             unopened: self.offline.get().map_or(0, OfflinePartitions::count),
             lag: self.lag.get(),
+            registry: self.console.registry().map(Browser::meters),
             collector,
         }
     }

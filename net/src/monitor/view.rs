@@ -11,7 +11,7 @@ use millrace_engine::{
 };
 
 use super::{collector::Collector, lag::LagWatch, metadata::ChangeCounts};
-use crate::security::NodeSecurity;
+use crate::{registry::Meters, security::NodeSecurity};
 
 pub(super) struct View<'a> {
     pub(super) config: &'a BrokerConfig,
@@ -27,6 +27,7 @@ pub(super) struct View<'a> {
     /// Replicas that no shard could open.
     pub(super) unopened: usize,
     pub(super) lag: Option<&'a LagWatch>,
+    pub(super) registry: Option<&'a Meters>,
     pub(super) collector: &'a Collector,
 }
 

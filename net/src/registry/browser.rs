@@ -14,6 +14,7 @@ use super::{
     caller::Caller,
     error::{Error, Result, SCHEMA_NOT_FOUND},
     jobs::{Document, Job, Task},
+    meters::Meters,
     service::Service,
     store::{Store, Versions},
     subject::context_of,
@@ -32,6 +33,11 @@ pub(crate) struct Browser {
 impl Browser {
     pub(super) fn new(service: Arc<Service>, runtime: Handle) -> Self {
         Self { service, runtime }
+    }
+
+    /// This one never blocks.
+    pub(crate) fn meters(&self) -> &Meters {
+        self.service.meters()
     }
 
     /// Runs `work` on the registry's thread.

@@ -200,6 +200,7 @@ impl Site {
         request: hyper::Request<Incoming>,
         is_refused: bool,
     ) -> hyper::Response<Full<Bytes>> {
+        let arrived = Instant::now();
         let (head, mut body) = request.into_parts();
         let answering = async {
             let caller = self.admit(client, &head.headers, is_refused)?;
@@ -224,6 +225,7 @@ impl Site {
                 (error.status(), error.body().into())
             }
         };
+        self.service.meters().count(head.method.as_str(), status, arrived.elapsed());
         encode(status, bytes, text_of(&head.headers, header::ACCEPT))
     }
 

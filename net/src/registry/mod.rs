@@ -9,7 +9,7 @@
 //! | `caller`, `request`, `api` | permissions, and the decision about each request, without I/O |
 //! | `topic` | following the topic, and appending to it |
 //! | `service`, `http` | a request from its arrival to its response |
-//! | `browser` | what the console asks |
+//! | `browser`, `meters` | what the console asks, and what the metrics page reads |
 //!
 //! docs/design/schema-registry.md has the safety rules. This process never parses a schema.
 
@@ -20,6 +20,7 @@ mod contract;
 mod error;
 mod http;
 mod jobs;
+mod meters;
 mod record;
 mod request;
 mod schema;
@@ -39,6 +40,7 @@ pub use self::worker::WorkerCommand;
 pub(crate) use self::{
     browser::{Browser, Decoder},
     caller::Caller,
+    meters::Meters,
 };
 use self::{service::Service, topic::Topic, worker::Worker};
 use crate::{

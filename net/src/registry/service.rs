@@ -6,7 +6,7 @@ use std::{
     sync::{Arc, Mutex, Weak},
 };
 
-use millrace_engine::shard::schema_log::Position;
+use millrace_engine::shard::schema_log::{Position, Seen};
 use tokio::time;
 
 use super::{
@@ -15,6 +15,7 @@ use super::{
     error::{Error, Result},
     jobs::{Evidence, Job, Stop, Task},
     lock,
+    meters::Meters,
     request::Request,
     schema::Digest,
     topic::{Topic, View},
@@ -28,6 +29,7 @@ use crate::{
 pub(super) struct Service {
     topic: Topic,
     worker: Worker,
+    meters: Meters,
     /// One change at a time, because a second one from this node could only conflict.
     turn: tokio::sync::Mutex<()>,
     /// The changes that wait for it. Equal requests count once: the first does the work of all.
@@ -36,7 +38,8 @@ pub(super) struct Service {
 
 impl Service {
     pub(super) fn new(topic: Topic, worker: Worker) -> Self {
-        Self { topic, worker, turn: Default::default(), writers: Mutex::default() }
+        let meters = Meters::new(topic.holdings());
+        Self { topic, worker, meters, turn: Default::default(), writers: Mutex::default() }
     }
 
     pub(super) fn topic(&self) -> &Topic {
@@ -47,10 +50,15 @@ impl Service {
         &self.worker
     }
 
+    pub(super) fn meters(&self) -> &Meters {
+        &self.meters
+    }
+
     /// Follows the topic, so that its IDs are known before its leader fails.
     pub(super) async fn maintain(self: Arc<Self>) {
         loop {
             self.topic.poll().await;
+            self.meters.set_holdings(self.topic.holdings());
             self.worker.end_if_idle();
             time::sleep(REGISTRY_POLL).await;
         }
@@ -87,17 +95,6 @@ impl Service {
     }
 }
 
-/// How much of the topic a request has seen.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Seen {
-    /// What the node had read anyway.
-    Memory,
-    /// What the leader that it knows had committed.
-    Leader,
-    /// All that was acknowledged.
-    All,
-}
-
 /// One request on its way.
 struct Attempt<'a> {
     service: &'a Service,
@@ -112,8 +109,8 @@ struct Attempt<'a> {
 
 impl Attempt<'_> {
     async fn run(&mut self) -> Result<String> {
-        let mut seen = Seen::Memory;
-        if api::needs_latest(self.request) {
+        let mut seen = self.service.topic.seen();
+        if seen == Seen::Memory && api::needs_latest(self.request) {
             seen = self.see_more(seen).await?;
         }
         loop {

@@ -12,11 +12,14 @@ use millrace_engine::{
     limits::{EVENT_LINES_MAX, EVENT_LINES_PERIOD},
     meta::SCHEMAS_TOPIC,
     notice::{Level, RateLimit},
-    shard::schema_log::{Change, Chunk, Cursor, Entry, Position, Progress},
+    shard::schema_log::{Change, Chunk, Cursor, Entry, Position, Progress, Seen},
 };
 
-use super::{lock, record::Record, store::Store};
-use crate::handler::{TopicFailure, TopicQueue, TopicRequest};
+use super::{lock, meters::Holdings, record::Record, store::Store};
+use crate::{
+    handler::{TopicFailure, TopicQueue, TopicRequest},
+    limits::REGISTRY_VERSIONS,
+};
 
 type Result<T> = std::result::Result<T, TopicFailure>;
 
@@ -55,6 +58,8 @@ struct State {
     /// It replaces the served one once it has caught up. Known IDs are served meanwhile.
     loading: Option<Replica>,
     warnings: RateLimit,
+    /// See [`Holdings::current_at`].
+    current_at: Instant,
 }
 
 pub(super) struct Topic {
@@ -78,12 +83,13 @@ pub(super) struct View<'a> {
 impl Topic {
     pub(super) fn new(queue: Arc<TopicQueue>, bytes_max: u64) -> Self {
         let warnings = RateLimit::new("unreadable schemas", EVENT_LINES_MAX, EVENT_LINES_PERIOD);
-        let state =
-            State { served: Replica::default(), loading: Some(Replica::default()), warnings };
+        let started = Instant::now();
+        let loading = Some(Replica::default());
+        let state = State { served: Replica::default(), loading, warnings, current_at: started };
         Self {
             queue,
             bytes_max,
-            started: Instant::now(),
+            started,
             state: Mutex::new(state),
             reading: Default::default(),
             reads: Shared::default(),
@@ -96,9 +102,27 @@ impl Topic {
         look(View { store, position: cursor.position(), bytes_max: self.bytes_max })
     }
 
+    /// What the served store is known to have now, without asking a shard.
+    pub(super) fn seen(&self) -> Seen {
+        let state = lock(&self.state);
+        let is_whole = state.loading.is_none() && !state.served.is_incomplete;
+        if is_whole { state.served.cursor.seen() } else { Seen::Memory }
+    }
+
+    pub(super) fn holdings(&self) -> Holdings {
+        let State { served: Replica { store, unreadable, .. }, current_at, .. } =
+            &*lock(&self.state);
+        let versions = store.version_count();
+        let of_versions = versions as f64 / REGISTRY_VERSIONS as f64;
+        let fullness = of_versions.max(store.bytes() as f64 / self.bytes_max as f64);
+        Holdings { current_at: *current_at, versions, fullness, unreadable: *unreadable }
+    }
+
     /// Reads what is new, for no request.
     pub(super) async fn poll(&self) {
-        let _the_next_poll_tries_again = self.read(TopicRequest::Poll).await;
+        if self.seen() != Seen::Memory || self.read(TopicRequest::Poll).await.is_ok() {
+            lock(&self.state).current_at = Instant::now();
+        }
     }
 
     /// Reads what the leader has committed by now.
@@ -144,7 +168,7 @@ impl Topic {
 
     /// Returns whether the served store has caught up.
     fn apply(&self, chunk: &Chunk) -> bool {
-        let State { served, loading, warnings } = &mut *lock(&self.state);
+        let State { served, loading, warnings, .. } = &mut *lock(&self.state);
         let Replica { store, cursor, unreadable, is_incomplete } =
             loading.as_mut().unwrap_or(served);
         let progress = cursor.advance(chunk, &mut |Entry { offset, key, value, .. }| {

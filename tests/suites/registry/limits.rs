@@ -75,3 +75,63 @@ fn the_worker_can_open_nothing_and_is_replaced_when_it_dies() {
     let _ = registry.call(REGISTER, &record_of(&["b"]));
     assert_eq!(registry.register("s", &record_of(&["b"])), 2);
 }
+
+/// The status line's code, after `request` is sent on `socket`.
+fn status_on(socket: &mut TcpStream, request: &str) -> String {
+    write!(socket, "{request} HTTP/1.1\r\nHost: localhost\r\n\r\n").expect("it reads");
+    let mut status = [0; 12];
+    socket.read_exact(&mut status).expect("a response");
+    String::from_utf8_lossy(&status[9..]).into_owned()
+}
+
+#[test]
+#[ignore = "long: waits 10 s for the timeout of bodies, and needs over 1,024 descriptors"]
+fn clients_that_stall_lock_others_out_only_until_their_timeout() {
+    let (_broker, registry) = start();
+    registry.register("s", &record_of(&["a"]));
+    let connect = || TcpStream::connect(registry.address()).expect("it listens");
+    let stall = |_| {
+        let mut socket = connect();
+        write!(socket, "{REGISTER} HTTP/1.1\r\nHost: localhost\r\nContent-Length: 9\r\n\r\n{{")
+            .expect("it reads");
+        socket
+    };
+    let mut stalled = Vec::from_iter((0..1_024).map(stall));
+    assert_eq!(status_on(&mut connect(), "GET /schemas/ids/1"), "503");
+    let mut status = [0; 12];
+    stalled[0].read_exact(&mut status).expect("a response");
+    assert_eq!(&status, b"HTTP/1.1 408");
+    assert_eq!(registry.register("s", &record_of(&["b"])), 2);
+}
+
+#[test]
+fn a_full_registry_refuses_only_new_versions_until_one_is_deleted() {
+    let (broker, registry) = start();
+    registry.register("s", &record_of(&["a"]));
+    let line = |version| {
+        let key = format!(r#"{{"keytype":"SCHEMA","subject":"t","version":{version},"magic":1}}"#);
+        key + "\t" + r#"{"id":2,"schema":"\"int\""}"# + "\n"
+    };
+    let lines = String::from_iter((1..100_000).map(line));
+    run(&broker, "produce _schemas --property parse.key=true", &lines);
+    registry.assert_refuses(REGISTER, &record_of(&["b"]), 42205, "100000");
+    assert_eq!(registry.register("s", &record_of(&["a"])), 1);
+    registry.done("PUT /config/s", &json!({"compatibility": "FULL"}));
+    registry.done("DELETE /subjects/t/versions/1", NONE);
+    registry.assert_refuses(REGISTER, &record_of(&["b"]), 42205, "permanently");
+    registry.done("DELETE /subjects/t/versions/1?permanent=true", NONE);
+    assert_eq!(registry.register("s", &record_of(&["b"])), 3);
+}
+
+#[test]
+fn a_body_without_a_declared_length_ends_at_the_limit() {
+    let (_broker, registry) = start();
+    assert_eq!(registry.get("/subjects"), json!([]));
+    let mut socket = TcpStream::connect(registry.address()).expect("it listens");
+    let chunks = format!("100000\r\n{}\r\n", " ".repeat(1 << 20)).repeat(5);
+    let head = "HTTP/1.1\r\nHost: localhost\r\nTransfer-Encoding: chunked";
+    write!(socket, "{REGISTER} {head}\r\n\r\n{chunks}0\r\n\r\n").expect("it reads");
+    let mut status = [0; 12];
+    socket.read_exact(&mut status).expect("a response");
+    assert_eq!(&status, b"HTTP/1.1 413");
+}

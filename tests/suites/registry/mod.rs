@@ -6,6 +6,7 @@ mod clients;
 mod commands;
 mod contexts;
 mod contracts;
+mod freshness;
 mod limits;
 mod moves;
 mod numbers;

@@ -15,7 +15,7 @@ use millrace_tests::{
 
 use super::*;
 
-const UNPROTECT: &str =
+pub(super) const UNPROTECT: &str =
     "configs alter --broker-defaults --add-config millrace.schemas.topic.protected=false";
 
 fn assert_refused(broker: SocketAddr, line: &str) {

@@ -31,6 +31,7 @@ use std::{
     cell::{Cell, RefCell},
     collections::VecDeque,
     rc::Rc,
+    sync::Arc,
 };
 
 use self::{
@@ -100,6 +101,8 @@ pub(in crate::shard) struct Partition<E: Env> {
     barriers: Barriers,
     tiered: Tiered,
     watchers: RefCell<Watchers>,
+    /// See [`Partition::hold_while_unchanged`].
+    token: Cell<Option<Arc<()>>>,
     pub(in crate::shard) listeners: Listeners,
     /// The high watermark of which the watchers know.
     notified: Cell<Offset>,
@@ -150,6 +153,7 @@ impl<E: Env> Partition<E> {
             barriers: Barriers::default(),
             tiered: Tiered::default(),
             watchers: RefCell::default(),
+            token: Cell::new(None),
             listeners: Listeners::default(),
             notified: Cell::default(),
             notified_bounds: Cell::default(),

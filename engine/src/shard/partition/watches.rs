@@ -116,8 +116,15 @@ impl<E: Env> Partition<E> {
         shrink(&mut watchers);
     }
 
+    /// A watch for the schema registry's thread: `token` is dropped as soon as a read could give
+    /// something else, and so before a change is acknowledged. It replaces the previous one.
+    pub(in crate::shard) fn hold_while_unchanged(&self, token: Arc<()>) {
+        self.token.set(Some(token));
+    }
+
     /// Fires all watches.
     pub(super) fn notify_watchers(&self) {
+        self.token.set(None);
         let mut watchers = self.watchers.borrow_mut();
         if watchers.is_empty() {
             return;
@@ -137,6 +144,7 @@ impl<E: Env> Partition<E> {
     /// Has consumers look at the partition again before they next respond. The watches stay, and no
     /// fetch is woken unless a share group now has records to deliver.
     pub(in crate::shard) fn invalidate_watchers(&self) {
+        self.token.set(None);
         for (shard, watch) in self.watchers.borrow().iter() {
             self.table.watches().mark(*shard, *watch, false);
         }

@@ -1,6 +1,6 @@
 //! How far one node has read the registry's topic. It does no I/O, so it works on any thread.
 
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, sync::Weak};
 
 use crate::{
     batch::{Header, for_each_record},
@@ -83,6 +83,10 @@ pub struct Chunk {
     pub(super) end: Offset,
     pub(super) aborted: Vec<(ProducerId, Offset)>,
     pub(super) batches: Vec<u8>,
+    /// It is alive while this node leads the topic, and nothing has changed since the read.
+    pub(super) unchanged: Weak<()>,
+    /// Whether this is a single node, which no other leader can have replaced.
+    pub(super) is_only_replica: bool,
 }
 
 impl Default for Chunk {
@@ -99,6 +103,8 @@ impl Default for Chunk {
             end: offset,
             aborted: Vec::new(),
             batches: Vec::new(),
+            unchanged: Weak::new(),
+            is_only_replica: false,
         }
     }
 }
@@ -126,12 +132,26 @@ pub enum Progress {
     Restarted,
 }
 
+/// How much of the topic a reader is known to have.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Seen {
+    /// What it had read at some earlier time.
+    Memory,
+    /// What the leader that its node knows has committed.
+    Leader,
+    /// All that was acknowledged.
+    All,
+}
+
 /// See the module.
 #[derive(Debug, Default)]
 pub struct Cursor {
     position: Position,
     /// From then on, offsets without a record are no longer expected.
     has_caught_up: bool,
+    /// The fields of the last chunk, if that has reached the end.
+    unchanged: Weak<()>,
+    is_only_replica: bool,
 }
 
 impl Cursor {
@@ -139,6 +159,16 @@ impl Cursor {
     #[must_use]
     pub fn position(&self) -> Position {
         self.position
+    }
+
+    /// What it has at this moment, without another read.
+    #[must_use]
+    pub fn seen(&self) -> Seen {
+        match self.unchanged.strong_count() {
+            0 => Seen::Memory,
+            _ if self.is_only_replica => Seen::All,
+            _ => Seen::Leader,
+        }
     }
 
     /// Shows `visit` the new records of `chunk`, which was read at [`Cursor::position`].
@@ -168,8 +198,11 @@ impl Cursor {
             self.position.last_epoch = NO_EPOCH;
         }
         if self.position.offset < chunk.end {
+            self.unchanged = Weak::new();
             return Progress::Behind;
         }
+        self.unchanged = chunk.unchanged.clone();
+        self.is_only_replica = chunk.is_only_replica;
         self.has_caught_up = true;
         Progress::CaughtUp
     }

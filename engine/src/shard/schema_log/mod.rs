@@ -6,7 +6,9 @@ mod cursor;
 pub(super) mod peer;
 mod serve;
 
-pub use self::cursor::{Chunk, Cursor, Entry, Position, Progress};
+use std::sync::{Arc, Weak};
+
+pub use self::cursor::{Chunk, Cursor, Entry, Position, Progress, Seen};
 use self::peer::{Ask, SchemaCall};
 use crate::{
     batch::{BatchBuilder, BatchOptions, NewRecord},
@@ -78,8 +80,13 @@ impl<E: Env> SchemaLog<E> {
             return Ok(Chunk::default());
         };
         let Position { offset, last_epoch, .. } = position.within(topic);
-        let response = self.call(first_partition(topic), Ask::Read { offset, last_epoch }).await?;
-        Chunk::decode(topic, &response).map_err(|_| Failure::Invalid)
+        // Until the cluster's level allows a registry, every request must get here to raise it.
+        let token = self.shard.image().supports_registry().then(|| Arc::new(()));
+        let unchanged = token.as_ref().map_or_else(Weak::new, Arc::downgrade);
+        let ask = Ask::Read { offset, last_epoch, token };
+        let response = self.call(first_partition(topic), ask).await?;
+        let chunk = Chunk::decode(topic, &response).map_err(|_| Failure::Invalid)?;
+        Ok(Chunk { unchanged, is_only_replica: !self.shard.image().is_replicated(), ..chunk })
     }
 
     /// Succeeds when `change` is committed. It fails with [`Failure::OffsetOutOfRange`] if the log

@@ -1,5 +1,7 @@
 //! The calls of the schema registry between nodes. docs/design/format-peer.md has their bytes.
 
+use std::sync::Arc;
+
 use super::Chunk;
 use crate::{
     coordination::record::{Reader, RecordError, Writer},
@@ -22,6 +24,8 @@ pub(super) enum Ask {
     Read {
         offset: Offset,
         last_epoch: LeaderEpoch,
+        /// The leader holds it until the partition changes. It is not sent to another node.
+        token: Option<Arc<()>>,
     },
     /// The writer has read up to `end`, from the leader of `epoch`.
     Append {
@@ -44,7 +48,7 @@ impl SchemaCall {
         });
         out.partition(self.target);
         match &self.ask {
-            Ask::Read { offset, last_epoch } => {
+            Ask::Read { offset, last_epoch, .. } => {
                 out.i64(offset.0);
                 out.i32(last_epoch.0);
             }
@@ -63,7 +67,11 @@ impl SchemaCall {
         let kind = from.i16()?;
         let target = from.partition()?;
         let ask = match kind {
-            READ => Ask::Read { offset: Offset(from.i64()?), last_epoch: LeaderEpoch(from.i32()?) },
+            READ => Ask::Read {
+                offset: Offset(from.i64()?),
+                last_epoch: LeaderEpoch(from.i32()?),
+                token: None,
+            },
             APPEND => Ask::Append {
                 end: Offset(from.i64()?),
                 epoch: LeaderEpoch(from.i32()?),

@@ -31,8 +31,10 @@ impl<E: Env> Request<E> for SchemaCall {
         let leader = || Leader::find(&shard, &image, self.target);
         let (batch, condition) = match self.ask {
             Ask::Members => return Box::pin(has_members(&shard, self.target)).await,
-            Ask::Read { offset, last_epoch } => {
-                return Box::pin(leader()?.read(offset, last_epoch)).await.map(|it| it.encode());
+            Ask::Read { offset, last_epoch, token } => {
+                let leader = leader()?;
+                token.into_iter().for_each(|it| leader.partition.hold_while_unchanged(it));
+                return Box::pin(leader.read(offset, last_epoch)).await.map(|it| it.encode());
             }
             Ask::Append { end, epoch, batch } => (batch, Condition::EndsAt(epoch, end)),
             Ask::Barrier => {

@@ -125,6 +125,10 @@ impl Console {
         self.workers.get_or_init(|| Ok(Workers::new(client)));
     }
 
+    pub(super) fn registry(&self) -> Option<&Browser> {
+        self.registry.get()
+    }
+
     pub(super) fn set_registry(&self, registry: Browser) {
         self.registry.get_or_init(|| registry);
     }

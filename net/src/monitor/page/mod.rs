@@ -6,6 +6,7 @@ mod deliveries;
 mod groups;
 mod jmx;
 mod node;
+mod registry;
 mod tiers;
 mod traffic;
 mod writer;
@@ -31,6 +32,7 @@ pub(super) fn respond(view: &View<'_>) -> Response {
     deliveries::add(&mut page, view.collector);
     node::mirrors(&mut page, view.collector);
     tiers::add(&mut page, view);
+    view.registry.into_iter().for_each(|it| registry::add(&mut page, it));
     node::disks(&mut page, view.collector);
     clients::add(&mut page, view.collector.pushed());
     traffic::topics(&mut page, &topics);

@@ -1,8 +1,12 @@
-//! HTTPS and logins on the metrics listener.
+//! HTTPS and logins on the listeners of the metrics and of the schema registry.
+
+use std::{fs, net::SocketAddr};
 
 use base64::{Engine, prelude::BASE64_STANDARD};
 use millrace_net::security::ClientSecurity;
-use millrace_tests::cluster::eventually;
+use millrace_tests::{
+    broker::fresh_folder, cluster::eventually, command, pki::Authority, port::free_port,
+};
 
 use super::rig::{AUTHORIZER, Client, PLAIN, Rig, assert_fails, wait_for_log};
 
@@ -138,4 +142,49 @@ fn the_login_for_lag_takes_no_client_and_is_off_if_brokers_have_a_user() {
     rig.node().set("sasl.mechanism.inter.broker.protocol", "PLAIN");
     rig.node().start();
     assert_fails(Client::plain(rig.secure).handshake(1, "MILLRACE-LAG"), "error 33");
+}
+
+#[test]
+fn the_registry_serves_https_and_takes_a_password_or_a_certificate() {
+    let address = SocketAddr::from(([127, 0, 0, 1], free_port()));
+    let listener = address.to_string();
+    let settings = [
+        PLAIN[0],
+        PLAIN[1],
+        AUTHORIZER,
+        ("super.users", "User:ANONYMOUS;User:admin;User:CN=deployer"),
+        ("millrace.registry.listener", &listener),
+        ("millrace.registry.ssl.enable", "true"),
+        ("listener.name.registry.ssl.client.auth", "requested"),
+    ];
+    let rig = Rig::start("SASL_SSL", &settings);
+    let folder = fresh_folder("https");
+    let (file, schema) = (folder.path().join("client.properties"), folder.path().join("a.avsc"));
+    fs::write(&schema, r#"{"type": "enum", "name": "E", "symbols": ["A"]}"#).expect("our folder");
+    let register = |truststore: &str| {
+        let text = format!(
+            "schema.registry.url=https://localhost:{}\nbasic.auth.user.info=admin:hunter2\n\
+             schema.registry.ssl.truststore.location={truststore}\n",
+            address.port()
+        );
+        fs::write(&file, text).expect("our folder");
+        let [file, schema] = [&file, &schema].map(|it| it.to_str().expect("text"));
+        command::run(&["schemas", "register", "a-value", schema, "--command-config", file], "")
+    };
+    let refused = register(&Authority::new("other").truststore());
+    assert!(!refused.status.success(), "{refused:?}");
+    assert!(String::from_utf8_lossy(&refused.stderr).contains("certificate"), "{refused:?}");
+    let registered = register(&rig.authority.truststore());
+    assert!(registered.status.success(), "{registered:?}");
+
+    let get = |keystore: &str| {
+        let settings = [("ssl.keystore.location", keystore)];
+        let mut client = Client::plain(address).start_tls(&rig.authority, &settings).expect("TLS");
+        client.send(b"GET /subjects HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n");
+        client.read_to_end()
+    };
+    assert!(get("").starts_with("HTTP/1.1 401"));
+    assert!(get(&rig.authority.keystore("deployer")).ends_with(r#"["a-value"]"#));
+    assert!(get(&rig.authority.keystore("other")).ends_with("[]"));
+    assert!(!Client::plain(address).get("/subjects", "").contains("HTTP"));
 }

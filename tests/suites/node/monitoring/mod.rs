@@ -15,6 +15,7 @@ mod port_mapping;
 mod prometheus;
 mod queues;
 mod record_cache;
+mod registry;
 mod shards;
 mod single_node;
 mod tiers;

@@ -25,8 +25,11 @@ fn wait_for_line(broker: &Broker, text: &str) {
 #[test]
 fn the_manual_lists_exactly_the_exported_metrics() {
     let folder = fresh_folder("tier");
-    let (_broker, listener) =
-        start_broker(&[("millrace.metrics.jmx.names", "true"), (TIER_URL, &bucket_url(&folder))]);
+    let (_broker, listener) = start_broker(&[
+        ("millrace.metrics.jmx.names", "true"),
+        (TIER_URL, &bucket_url(&folder)),
+        (millrace_tests::registry::LISTENER, "127.0.0.1:0"),
+    ]);
     let manual =
         fs::read_to_string(in_repository("docs/reference/monitoring.md")).expect("the manual");
     let is_metric =
