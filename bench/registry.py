@@ -1,9 +1,10 @@
 #!/usr/bin/env python3
-"""Measures the schema registry of one broker with 10,000 versions.
+"""Measures the schema registry of one broker with 50,000 schemas.
 
 It reports the time from the broker's start to the first response, the memory that the registry
-adds, the latency of look-ups by ID, and how 1,000 clients fare that start at once. MILLRACE_BIN
-names the binary. It needs Linux, and exits with 1 if a figure misses its goal.
+adds, the CPU time of each kind of lookup and of registrations right after a start, and how 1,000
+clients fare that start at once. MILLRACE_BIN names the binary, and SCHEMAS another number. It needs
+Linux, and exits with 1 if a figure misses its goal.
 """
 
 import asyncio
@@ -12,15 +13,17 @@ import json
 import os
 import resource
 import socket
+import statistics
 import subprocess
 import sys
 import tempfile
 import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from pathlib import Path
 
 BINARY = os.environ.get("MILLRACE_BIN", "millrace")
-VERSIONS, CLIENTS, LOOK_UPS = 10_000, 1_000, 5_000
+SCHEMAS = int(os.environ.get("SCHEMAS", "50000"))
+CLIENTS, LOOKUPS, ROUNDS, VERSIONS = 1_000, 1_000, 7, 10
 
 
 def free_port() -> int:
@@ -48,18 +51,51 @@ def resident_mib(pid: int) -> float:
     return pages * resource.getpagesize() / 2**20
 
 
-def schema(number: int) -> str:
-    """About 1 KB."""
-    fields = [{"name": f"f{number}_{it}", "type": "long", "default": 0} for it in range(20)]
-    return json.dumps({"type": "record", "name": "R", "fields": fields})
+def cpu_ms(pid: int) -> float:
+    """Of all threads of a process, and of its worker."""
+    total = 0.0
+    for task in Path(f"/proc/{pid}/task").iterdir():
+        with contextlib.suppress(FileNotFoundError, ProcessLookupError):
+            total += int((task / "schedstat").read_text().split()[0]) / 1e6
+            total += sum(cpu_ms(int(it)) for it in (task / "children").read_text().split())
+    return total
+
+
+def subject(number: int) -> str:
+    return f"s{number // VERSIONS}-value"
+
+
+def schema(number: int) -> dict[str, str]:
+    """About 1 KB. The subjects take turns in the three types, and differ in one name alone."""
+    owner, version = divmod(number, VERSIONS)
+    names = [f"column_{it}" for it in range(20 + version)]
+    if owner % 3 == 0:
+        fields = [{"name": it, "type": "long", "default": 0} for it in names]
+        record = {"type": "record", "name": "R", "namespace": f"t{owner}", "fields": fields}
+        return {"schemaType": "AVRO", "schema": json.dumps(record, separators=(",", ":"))}
+    if owner % 3 == 1:
+        properties = {it: {"type": "integer"} for it in names}
+        shape = {"title": f"t{owner}", "properties": properties, "additionalProperties": False}
+        return {"schemaType": "JSON", "schema": json.dumps(shape, separators=(",", ":"))}
+    lines = "".join(f"  int64 {name} = {at + 1};\n" for at, name in enumerate(names))
+    text = f'syntax = "proto3";\npackage t{owner};\n\nmessage R {{\n{lines}}}\n'
+    return {"schemaType": "PROTOBUF", "schema": text}
+
+
+def respelled(number: int, sort_keys: bool = False) -> dict[str, str]:
+    """With other spaces, as a client's library sends it."""
+    body = schema(number)
+    if body["schemaType"] == "PROTOBUF":
+        return {**body, "schema": body["schema"].replace("\n  ", "\n    ")}
+    return {**body, "schema": json.dumps(json.loads(body["schema"]), sort_keys=sort_keys)}
 
 
 def fill() -> None:
     lines = []
-    for number in range(VERSIONS):
-        place = {"subject": f"s{number // 10}-value", "version": number % 10 + 1}
+    for number in range(SCHEMAS):
+        place = {"subject": subject(number), "version": number % VERSIONS + 1}
         key = {"keytype": "SCHEMA", **place, "magic": 1}
-        value = {**place, "id": number + 1, "schema": schema(number), "deleted": False}
+        value = {**place, "id": number + 1, **schema(number), "deleted": False}
         lines.append(f"{json.dumps(key, separators=(',', ':'))}\t{json.dumps(value)}\n")
     for command, text in [
         ("topics create _schemas --partitions 1 --config cleanup.policy=compact", ""),
@@ -69,29 +105,110 @@ def fill() -> None:
         subprocess.run(arguments, input=text, text=True, check=True, stdout=subprocess.DEVNULL)
 
 
-def request(line: str, body: str = "") -> bytes:
+def request(line: str, body: dict[str, str] | None = None) -> bytes:
+    text = json.dumps(body) if body else ""
     head = f"{line} HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\n"
-    return f"{head}Content-Length: {len(body)}\r\n\r\n{body}".encode()
+    head += "Confluent-Accept-Unknown-Properties: true\r\n"
+    return f"{head}Content-Length: {len(text)}\r\n\r\n{text}".encode()
 
 
-def look_up(connection: socket.socket, number: int) -> bool:
-    connection.sendall(request(f"GET /schemas/ids/{number}"))
-    response = b""
-    while not response.endswith(b"}"):
-        response += connection.recv(65_536) or sys.exit("the registry closed the connection")
-    return response.startswith(b"HTTP/1.1 200")
+def registration(name: str, body: dict[str, str]) -> bytes:
+    return request(f"POST /subjects/{name}/versions", body)
+
+
+class Client:
+    def __init__(self) -> None:
+        self.socket = socket.create_connection(("127.0.0.1", PORT))
+        self.responses = self.socket.makefile("rb")
+
+    def send(self, message: bytes) -> tuple[int, bytes]:
+        self.socket.sendall(message)
+        status, length = int(self.responses.readline().split()[1]), 0
+        while line := self.responses.readline().strip():
+            if line.lower().startswith(b"content-length:"):
+                length = int(line.split()[1])
+        return status, self.responses.read(length)
+
+    def value(self, message: bytes, name: str) -> object:
+        status, body = self.send(message)
+        assert status == 200, body
+        return json.loads(body)[name]
+
+
+def lookups(client: Client) -> dict[str, tuple[int, Callable[[int], bytes]]]:
+    """Each kind with its status, and its request for a schema."""
+
+    def get(path: str) -> bytes:
+        return request(f"GET {path}")
+
+    def post(number: int, body: dict[str, str]) -> bytes:
+        return request(f"POST /subjects/{subject(number)}", body)
+
+    def guid(number: int) -> object:
+        return client.value(get(f"/schemas/ids/{number + 1}"), "guid")
+
+    return {
+        "by ID": (200, lambda it: get(f"/schemas/ids/{it + 1}")),
+        "by ID and subject": (200, lambda it: get(f"/schemas/ids/{it + 1}?subject={subject(it)}")),
+        "by GUID": (200, lambda it: get(f"/schemas/guids/{guid(it)}")),
+        "of the latest version": (200, lambda it: get(f"/subjects/{subject(it)}/versions/latest")),
+        "of a version": (200, lambda it: get(f"/subjects/{subject(it)}/versions/3")),
+        "of an ID's versions": (200, lambda it: get(f"/schemas/ids/{it + 1}/versions")),
+        "of a missing subject": (404, lambda it: get(f"/subjects/x{it}/versions/latest")),
+        "of a missing ID": (404, lambda it: get(f"/schemas/ids/{it + 2 * SCHEMAS}")),
+        "by the stored text": (200, lambda it: post(it, schema(it))),
+        "by a text with other spaces": (200, lambda it: post(it, respelled(it))),
+        "by 100 texts with other orders": (200, lambda it: post(it % 100, respelled(it % 100, True))),
+        "by registering again": (200, lambda it: registration(subject(it), respelled(it))),
+    }
+
+
+def measure_lookups(client: Client, pid: int) -> bool:
+    kinds = lookups(client)
+    costs: dict[str, list[float]] = {name: [] for name in kinds}
+    for first in range(0, ROUNDS * LOOKUPS, LOOKUPS):
+        for name, (status, make) in kinds.items():
+            messages = [make(it * 7_919 % SCHEMAS) for it in range(first, first + LOOKUPS)]
+            before = cpu_ms(pid)
+            assert all(client.send(it)[0] == status for it in messages), name
+            costs[name].append((cpu_ms(pid) - before) * 1_000 / LOOKUPS)
+    medians = {name: statistics.median(it) for name, it in costs.items()}
+    for name, cost in medians.items():
+        print(f"a lookup {name} takes {cost:.0f} µs of CPU ({cost / medians['by ID']:.2f})")
+    return max(medians.values()) <= 2 * medians["by ID"]
+
+
+def measure_registrations(client: Client, pid: int) -> bool:
+    costs = []
+    for first in range(0, 3 * VERSIONS, VERSIONS):
+        latest = schema(first + VERSIONS - 1)
+        following = {**latest, "schema": latest["schema"].replace("column_28", "column_28x")}
+        if latest["schemaType"] == "JSON":
+            following["schema"] = latest["schema"].replace('"integer"', '"number"')
+        for what, message, is_new in [
+            ("a new subject", registration(f"new{first}", schema(3 * SCHEMAS + first)), True),
+            ("a new version", registration(subject(first), following), True),
+            ("another subject's", registration(f"too{first}", respelled(first + 30, True)), False),
+        ]:
+            before = cpu_ms(pid)
+            given = client.value(message, "id")
+            costs.append((cpu_ms(pid) - before, what, latest["schemaType"]))
+            assert isinstance(given, int) and (given > SCHEMAS if is_new else given == first + 31)
+    print("the dearest registration takes {:.0f} ms of CPU ({}, {})".format(*max(costs)))
+    return max(costs)[0] <= 100
 
 
 async def start_client(number: int) -> bool:
     """Registers its own schema, which is known, as a serializer does for its first record."""
     reader, writer = await asyncio.open_connection("127.0.0.1", PORT)
-    body = json.dumps({"schema": schema(number * 10)})
-    writer.write(request(f"POST /subjects/s{number}-value/versions", body))
-    return (await reader.readuntil(b"}")).endswith(b'{"id":%d}' % (number * 10 + 1))
+    writer.write(registration(subject(number), respelled(number)))
+    await reader.readuntil(b"\r\n\r\n")
+    return b'"id":%d,' % (number + 1) in await reader.readuntil(b"}")
 
 
 async def start_clients() -> int:
-    return sum(await asyncio.gather(*map(start_client, range(CLIENTS))))
+    numbers = (it * 7_919 % SCHEMAS for it in range(CLIENTS))
+    return sum(await asyncio.gather(*map(start_client, numbers)))
 
 
 def main() -> bool:
@@ -103,23 +220,17 @@ def main() -> bool:
         with broker(folder, False) as pid:
             without = resident_mib(pid)
         started = time.perf_counter()
-        with broker(folder, True) as pid, socket.create_connection(("127.0.0.1", PORT)) as client:
-            while not look_up(client, VERSIONS):
+        with broker(folder, True) as pid:
+            client = Client()
+            while client.send(request(f"GET /schemas/ids/{SCHEMAS}"))[0] != 200:
                 time.sleep(0.001)
             ready, memory = time.perf_counter() - started, resident_mib(pid) - without
-            times = []
-            for number in range(LOOK_UPS):
-                started = time.perf_counter()
-                assert look_up(client, number * 7 % VERSIONS + 1)
-                times.append((time.perf_counter() - started) * 1000)
+            print(f"ready after {ready:.2f} s, with {memory:.0f} MiB more than without the registry")
+            is_cheap = [measure_registrations(client, pid), measure_lookups(client, pid)]
             started = time.perf_counter()
             served = asyncio.run(start_clients())
-            storm = time.perf_counter() - started
-    median, p99 = (sorted(times)[int(LOOK_UPS * share)] for share in (0.5, 0.99))
-    print(f"ready after {ready:.2f} s, with {memory:.0f} MiB more than without the registry")
-    print(f"a look-up by ID takes {median:.3f} ms, and {p99:.3f} ms at p99")
-    print(f"{served} of {CLIENTS} clients are served in {storm:.2f} s")
-    return ready < 1 and memory < 50 and median < 1 and served == CLIENTS
+    print(f"{served} of {CLIENTS} clients are served in {time.perf_counter() - started:.2f} s")
+    return ready < SCHEMAS / 10_000 and memory < SCHEMAS / 200 and all(is_cheap) and served == CLIENTS
 
 
 sys.exit(0 if main() else 1)
