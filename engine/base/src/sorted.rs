@@ -57,6 +57,7 @@ impl<K: Ord + Clone, V: Clone> Sorted<K, V> {
     }
 
     /// The value of `key`.
+    #[inline]
     pub fn get<Q: Ord + ?Sized>(&self, key: &Q) -> Option<&V>
     where
         K: Borrow<Q>,

@@ -174,6 +174,7 @@ impl Header {
     /// Bytes of the whole batch by its own claim: header and records. 0 for a negative length, so
     /// that `size_bytes() < HEADER_BYTES` finds every impossible one.
     #[must_use]
+    #[inline]
     pub fn size_bytes(&self) -> usize {
         usize::try_from(self.batch_length)
             .map_or(0, |length| length.saturating_add(LENGTH_PREFIX_BYTES))

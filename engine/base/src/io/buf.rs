@@ -308,7 +308,8 @@ impl TailBuf {
             ptr::copy_nonoverlapping(bytes.as_ptr(), self.spare_pointer(), count);
         }
         self.length += count;
-        COPIED_BYTES.set(COPIED_BYTES.get() + count as u64);
+        // From another crate, the key's own `get` and `set` are calls through a pointer.
+        COPIED_BYTES.with(|it| it.update(|copied| copied + count as u64));
         count
     }
 

@@ -86,10 +86,17 @@ impl<'a> Cursor<'a> {
     /// The next `N` bytes.
     #[inline]
     fn array<const N: usize>(&mut self) -> Result<[u8; N]> {
-        if let Some((bytes, rest)) = self.head.split_first_chunk::<N>() {
-            self.advance(N, rest);
-            return Ok(*bytes);
-        }
+        let Some((bytes, rest @ [_, ..])) = self.head.split_first_chunk::<N>() else {
+            return self.array_at_end();
+        };
+        self.advance(N, rest);
+        Ok(*bytes)
+    }
+
+    /// The same where they reach the end of a slice. Out of line, it spares the others its loops.
+    #[cold]
+    #[inline(never)]
+    fn array_at_end<const N: usize>(&mut self) -> Result<[u8; N]> {
         let mut bytes = [0; N];
         self.copy_across(&mut bytes)?;
         Ok(bytes)

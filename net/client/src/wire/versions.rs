@@ -73,6 +73,7 @@ macro_rules! api_table {
 
             /// Whether requests of this version are answered.
             #[must_use]
+            #[inline]
             pub const fn serves(self, version: i16) -> bool {
                 let api = self.api();
                 let min = match self {

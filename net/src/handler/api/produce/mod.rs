@@ -17,7 +17,7 @@ mod refused;
 mod time_slice;
 mod topic;
 
-use std::{borrow::Cow, rc::Rc, sync::Arc};
+use std::{borrow::Cow, rc::Rc, slice, sync::Arc};
 
 use millrace_engine::{
     io::{Clock, buf::Chain},
@@ -229,13 +229,13 @@ impl Started {
         if produced.iter().any(is_refused) && broker.lags_behind_node() {
             Box::pin(broker.catch_up()).await;
         }
-        let errors: SmallVec<[SmallVec<[RecordError<'_>; 0]>; 4]> =
-            partitions.iter().map(record_errors).collect();
+        let refusals = partitions.iter().filter_map(|it| it.refused.as_deref());
+        let errors = Vec::from_iter(refusals.map(record_errors));
+        let errors = &mut errors.iter();
         let mut answers: SmallVec<[PartitionProduceResponse<'_>; 4]> = partitions
             .iter()
             .zip(&produced)
-            .zip(&errors)
-            .map(|((partition, produced), errors)| {
+            .map(|(partition, produced)| {
                 answer(partition, produced.as_ref(), errors, missing, version)
             })
             .collect();
@@ -286,9 +286,9 @@ fn wire_topic(topic: &StartedTopic) -> WireTopic<'_> {
     WireTopic { name: Cow::Borrowed(name), topic_id, partitions: topic.partitions }
 }
 
-fn record_errors(partition: &StartedPartition) -> SmallVec<[RecordError<'_>; 0]> {
-    let records = partition.refused.as_ref().map_or(&[][..], |refused| &refused.records);
-    records
+fn record_errors(refused: &Refused) -> Vec<RecordError<'_>> {
+    refused
+        .records
         .iter()
         .map(|(index, message)| RecordError {
             batch_index: *index,
@@ -297,10 +297,11 @@ fn record_errors(partition: &StartedPartition) -> SmallVec<[RecordError<'_>; 0]>
         .collect()
 }
 
+/// `errors` has those of each refused partition, from this one on.
 fn answer<'a>(
     partition: &'a StartedPartition,
     produced: Option<&Produced>,
-    errors: &'a [RecordError<'a>],
+    errors: &mut slice::Iter<'a, Vec<RecordError<'a>>>,
     missing: ErrorCode,
     version: i16,
 ) -> PartitionProduceResponse<'a> {
@@ -308,7 +309,7 @@ fn answer<'a>(
     if let Some(refused) = &partition.refused {
         let mut answer = PartitionProduceResponse::refused(index, refused.error);
         answer.error_message = refused.message.as_deref().map(Cow::Borrowed);
-        answer.record_errors = List::Values(errors);
+        answer.record_errors = List::Values(errors.next().expect("each refusal has a list"));
         return answer;
     }
     match produced {
