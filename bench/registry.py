@@ -4,7 +4,7 @@
 It reports the time from the broker's start to the first response, the memory that the registry
 adds, the CPU time of each kind of lookup and of registrations right after a start, and how 1,000
 clients fare that start at once. MILLRACE_BIN names the binary, and SCHEMAS another number. It needs
-Linux, and exits with 1 if a figure misses its goal.
+Linux and pgrep, and exits with 1 if a figure misses its goal.
 """
 
 import asyncio
@@ -53,12 +53,9 @@ def resident_mib(pid: int) -> float:
 
 def cpu_ms(pid: int) -> float:
     """Of all threads of a process, and of its worker."""
-    total = 0.0
-    for task in Path(f"/proc/{pid}/task").iterdir():
-        with contextlib.suppress(FileNotFoundError, ProcessLookupError):
-            total += int((task / "schedstat").read_text().split()[0]) / 1e6
-            total += sum(cpu_ms(int(it)) for it in (task / "children").read_text().split())
-    return total
+    children = subprocess.run(["pgrep", "-P", str(pid)], capture_output=True, check=False).stdout
+    # This is the clock that clock_getcpuclockid(3) gives.
+    return sum(time.clock_gettime(~int(it) << 3 | 2) for it in [pid, *children.split()]) * 1_000
 
 
 def subject(number: int) -> str:

@@ -169,7 +169,8 @@ impl Model {
         self.objection.as_deref()
     }
 
-    /// Whether it uses a type before its definition or repeats a definition, as only Java allows.
+    /// Whether it uses a type before its definition or repeats a definition, as only Java allows,
+    /// or has attributes that Java drops.
     pub(super) fn needs_java(&self) -> bool {
         self.needs_java
     }
@@ -248,8 +249,15 @@ impl Model {
             }
             _ if PRIMITIVES.contains(&kind) => part("type")?,
             // The attributes beside the name of a type are not those of that type.
-            _ => return part("type"),
+            _ => {
+                let id = part("type")?;
+                self.needs_java |= object.len() > 1;
+                return Ok(id);
+            }
         };
+        let is_dropped = |it: &&str| !["items", "type", "values"].contains(it);
+        self.needs_java |=
+            OF_TYPES.into_iter().filter(is_dropped).any(|it| object.contains_key(it));
         let node = &mut self.nodes[id];
         node.properties = properties(object, &OF_TYPES);
         node.logical = text(object, "logicalType").filter(|_| PRIMITIVES.contains(&kind));

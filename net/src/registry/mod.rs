@@ -3,7 +3,7 @@
 //! | part | contents |
 //! |---|---|
 //! | `error`, `subject` | refusals with Confluent's codes, and the names of subjects and contexts |
-//! | `contract`, `schema` | metadata and rules, and one stored schema |
+//! | `contract`, `schema`, `spelling` | metadata and rules, one stored schema, and a scan of its words |
 //! | `record`, `store` | the topic's records, and the state that replaying them gives |
 //! | `jobs`, `worker` | questions about a schema's text, and the process that answers them |
 //! | `caller`, `request`, `api` | permissions, and the decision about each request, without I/O |
@@ -25,6 +25,7 @@ mod record;
 mod request;
 mod schema;
 mod service;
+mod spelling;
 mod store;
 mod subject;
 mod topic;

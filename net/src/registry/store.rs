@@ -12,6 +12,7 @@ use serde_json::{Value, json};
 use super::{
     record::{Fields, Key, Record, Setting, number},
     schema::{Reference, Schema},
+    spelling::{Sketch, sketch},
     subject::{GLOBAL, IDS_NAME, context_of, is_within, name_of, qualified, scopes_of},
 };
 
@@ -87,6 +88,8 @@ pub(super) struct Store {
     ids: BTreeMap<(String, i32), Registered>,
     /// The contexts and IDs that have each GUID.
     guids: BTreeSet<(u128, String, i32)>,
+    /// The same for each sketch.
+    sketches: BTreeSet<(Sketch, String, i32)>,
     /// The versions that refer to each version.
     referrers: BTreeMap<Place, BTreeSet<Place>>,
     settings: BTreeMap<(Setting, String), (Fields, usize)>,
@@ -205,6 +208,7 @@ impl Store {
 
     fn put_id(&mut self, id: (String, i32), schema: Arc<Schema>, places: Vec<Place>) {
         self.guids.extend(schema.guids().map(|guid| (guid, id.0.clone(), id.1)));
+        self.sketches.insert((sketch(schema.kind(), schema.text()), id.0.clone(), id.1));
         self.ids.insert(id, Registered { schema, places });
     }
 
@@ -249,12 +253,18 @@ impl Store {
         let id = (context_of(&place.0).to_owned(), version.id);
         let Registered { schema, mut places } =
             self.ids.remove(&id).expect("each version is listed at its ID");
+        places.retain(|it| it != place);
+        let first = places.first().and_then(|it| self.version(it)).map(|it| it.schema.clone());
+        if first.as_ref().is_some_and(|it| Arc::ptr_eq(it, &schema)) {
+            self.ids.insert(id, Registered { schema, places });
+            return;
+        }
+        self.sketches.remove(&(sketch(schema.kind(), schema.text()), id.0.clone(), id.1));
         for guid in schema.guids() {
             self.guids.remove(&(guid, id.0.clone(), id.1));
         }
-        places.retain(|it| it != place);
-        if let Some(first) = places.first().and_then(|it| self.version(it)) {
-            self.put_id(id, first.schema.clone(), places);
+        if let Some(first) = first {
+            self.put_id(id, first, places);
         }
     }
 }
@@ -347,9 +357,10 @@ impl Store {
         if own.is_empty() { others } else { own }
     }
 
-    /// All IDs with their contexts.
-    pub(super) fn ids(&self) -> impl Iterator<Item = (&str, i32, &Registered)> {
-        self.ids.iter().map(|((context, id), it)| (context.as_str(), *id, it))
+    /// The IDs of `context` whose schemas have this sketch.
+    pub(super) fn ids_with(&self, context: &str, sketch: Sketch) -> impl Iterator<Item = i32> {
+        let bound = |id| (sketch, context.to_owned(), id);
+        self.sketches.range(bound(i32::MIN)..=bound(i32::MAX)).map(|it| it.2)
     }
 
     /// The schema that the ID of a version of `subject` means.

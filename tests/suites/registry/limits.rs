@@ -1,7 +1,6 @@
 //! Schemas and clients that ask for too much.
 
 use std::{
-    fs,
     io::{ErrorKind, Read, Write},
     net::{TcpListener, TcpStream},
 };
@@ -61,11 +60,7 @@ fn a_declared_length_is_refused_before_its_body_comes() {
 fn the_worker_can_open_nothing_and_is_replaced_when_it_dies() {
     let (broker, registry) = start();
     registry.register("s", &record_of(&["a"]));
-    let parent = format!("PPid:\t{}\n", broker.pid());
-    let mut processes = fs::read_dir("/proc").expect("Linux").flatten().map(|it| it.path());
-    let worker = processes
-        .find(|it| fs::read_to_string(it.join("status")).is_ok_and(|it| it.contains(&parent)))
-        .expect("a child");
+    let worker = worker_of(&broker);
     let limits = fs::read_to_string(worker.join("limits")).expect("it runs");
     let limits = Vec::from_iter(limits.split_whitespace()).join(" ");
     assert!(limits.contains("Max open files 0 "), "{limits}");

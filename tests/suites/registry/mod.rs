@@ -12,6 +12,9 @@ mod moves;
 mod numbers;
 mod protection;
 mod races;
+mod spellings;
+
+use std::{fs, path::PathBuf};
 
 use millrace_tests::{
     broker::{Broker, Options},
@@ -49,6 +52,15 @@ fn with(mut body: Value, fields: Value) -> Value {
     let Value::Object(fields) = fields else { panic!("not an object") };
     body.as_object_mut().expect("an object").extend(fields);
     body
+}
+
+/// The folder in `/proc` of the process that parses schemas.
+fn worker_of(broker: &Broker) -> PathBuf {
+    let parent = format!("PPid:\t{}\n", broker.pid());
+    let mut processes = fs::read_dir("/proc").expect("Linux").flatten().map(|it| it.path());
+    processes
+        .find(|it| fs::read_to_string(it.join("status")).is_ok_and(|it| it.contains(&parent)))
+        .expect("a child")
 }
 
 fn protobuf(text: &str) -> Value {

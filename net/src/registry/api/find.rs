@@ -10,6 +10,7 @@ use crate::registry::{
     error::{Error, INVALID_SCHEMA, SCHEMA_NOT_FOUND},
     jobs::{Document, Job, Stop, Task, missing},
     schema::{PROTOBUF, Schema},
+    spelling::is_spaced_alike,
     store::{Version, target_of},
 };
 
@@ -82,7 +83,7 @@ impl Call<'_> {
 }
 
 impl Call<'_> {
-    /// The first of `candidates` that is equal to `wanted`. The same text needs no parsing.
+    /// The first of `candidates` that is equal to `wanted`. Other spacing needs no parsing.
     pub(super) fn find<'a, T: Copy>(
         &self,
         wanted: &Document,
@@ -90,7 +91,10 @@ impl Call<'_> {
     ) -> Result<Option<T>, Stop> {
         let mut candidates =
             Vec::from_iter(candidates.filter(|it| it.1.is_comparable_to(&wanted.schema)));
-        let same_text = candidates.iter().find(|it| it.1.text() == wanted.schema.text());
+        let text = wanted.schema.text();
+        let same_text = candidates.iter().find(|it| it.1.text() == text);
+        let same_text =
+            same_text.or_else(|| candidates.iter().find(|it| is_spaced_alike(it.1.text(), text)));
         if same_text.is_some() || candidates.is_empty() {
             return Ok(same_text.map(|it| it.0));
         }

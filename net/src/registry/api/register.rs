@@ -1,6 +1,6 @@
 //! Registers a schema, with the metadata and the rules that it inherits.
 
-use std::sync::Arc;
+use std::{collections::BTreeSet, sync::Arc};
 
 use millrace_engine::acl::Operation::{AlterConfigs, Write};
 use serde_json::{Value, json};
@@ -15,6 +15,7 @@ use crate::{
         jobs::{Document, Stop, Task, missing},
         record::Record,
         schema::Schema,
+        spelling::sketch,
         store::{Loss, Version, ids_record, target_of},
         subject::{ANY_CONTEXT, GLOBAL, context_of, name_of},
     },
@@ -181,10 +182,14 @@ impl Call<'_> {
 
     /// The ID that an equal schema has under any subject of `context`, even a soft-deleted one.
     fn find_id(&self, context: &str, new: &Document) -> Result<Option<(i32, &Arc<Schema>)>, Stop> {
-        let contract = new.schema.contract();
-        let all =
-            self.store.ids().filter(|it| it.0 == context && it.2.schema.contract() == contract);
-        self.find(new, all.map(|(_, id, it)| ((id, &it.schema), &it.schema)))
+        let texts = [new.schema.text(), &self.evidence.of(Task::Identify, new)?.text];
+        let sketches = texts.map(|it| sketch(new.schema.kind(), it)).into_iter().chain([None]);
+        let ids = BTreeSet::from_iter(sketches.flat_map(|it| self.store.ids_with(context, it)));
+        let all = ids
+            .into_iter()
+            .filter_map(|id| Some((id, &self.store.registered(context, id)?.schema)));
+        let alike = all.filter(|it| it.1.contract() == new.schema.contract());
+        self.find(new, alike.map(|it| (it, it.1)))
     }
 
     /// After a loss of records, `records` gets the one that notes the jump.
