@@ -1,12 +1,14 @@
 //! What a reader must know beside the answer: failed checks, and what else shaped the figures.
 
-use std::fmt;
+use std::{cmp::Reverse, fmt};
 
 use super::{
     checks::{self, Check, Status},
-    trend,
+    kind::Kind,
+    place, trend,
 };
 use crate::{
+    advice::judge::target_of,
     figure::Span,
     result::{EventStatus, FaultKind, PRODUCT, RunResult, TargetResult},
     units,
@@ -50,7 +52,7 @@ impl fmt::Display for Caveat {
 }
 
 /// All caveats of `run`, the gravest first.
-pub(super) fn all(run: &RunResult, checks: &[Check]) -> Vec<Caveat> {
+pub(super) fn all(run: &RunResult, kind: Kind, checks: &[Check]) -> Vec<Caveat> {
     let mut all: Vec<Caveat> = Vec::new();
     let mut add = |weight, title, text: String| {
         let text = format!("{}.", text.trim_end_matches('.'));
@@ -82,13 +84,19 @@ pub(super) fn all(run: &RunResult, checks: &[Check]) -> Vec<Caveat> {
         long_gaps(target).for_each(|it| add(Weight::Remark, "Faults", it));
         let blame = host_blame(target).filter(|_| target.point.is_none());
         blame.into_iter().for_each(|it| add(Weight::Remark, "Host", named(it)));
+        if kind != Kind::Sweep {
+            let it = target.guarantee();
+            let place = place(run, target_of(target));
+            add(Weight::Remark, "Guarantee", format!("{it}{place}. {}", it.meaning()));
+        }
         if !target.has_acks() {
             let text = "nothing is acknowledged, so latencies and limits are end to end";
             add(Weight::Remark, "With acks=0", text.to_owned());
         }
     }
     run.notices.iter().for_each(|it| add(Weight::Notice, "Notice", it.clone()));
-    all.sort_by_key(|it| std::cmp::Reverse(it.weight));
+    let titles = Vec::from_iter(all.iter().map(|it| it.title));
+    all.sort_by_key(|it| (Reverse(it.weight), titles.iter().position(|title| *title == it.title)));
     all
 }
 

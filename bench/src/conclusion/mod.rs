@@ -28,9 +28,9 @@ pub(crate) use kind::Kind;
 pub(crate) use sentence::Sentence;
 
 use crate::{
-    advice::judge::target_of,
+    advice::judge::{settings_of, target_of},
     figure::MISHAPS,
-    result::{RunResult, TargetResult},
+    result::{Guarantee, RunResult, TargetResult},
     units,
 };
 
@@ -52,13 +52,17 @@ impl Conclusion {
         let kind = Kind::of(run);
         let checks = checks::all(run);
         let objection = checks::decisive(&checks).and_then(Check::objection);
-        let mut answer = Vec::from_iter(objection.into_iter().chain(kind.answer(run)));
+        let sides = Vec::from_iter(run.targets.iter().map(|it| (target_of(it), it)));
+        // A sweep has an answer for each guarantee.
+        let unequal = unequal_guarantees(&sides).filter(|_| kind != Kind::Sweep);
+        let mut answer = Vec::from_iter(objection.into_iter().chain(unequal.map(Sentence::new)));
+        answer.extend(kind.answer(run));
         if answer.is_empty() {
             answer.push(Sentence::new("The run has no figure that answers its question"));
         }
         answer[0] = answer[0].clone().text(mishaps(run));
         let answer = answer.into_iter().map(Sentence::ended).collect();
-        let caveats = caveats::all(run, &checks);
+        let caveats = caveats::all(run, kind, &checks);
         Self { question: kind.question(run), answer, checks, caveats }
     }
 
@@ -83,6 +87,21 @@ impl Conclusion {
         let caveats = self.caveats.iter().filter(|it| it.weight >= weight);
         self.answer.iter().map(Sentence::to_string).chain(caveats.map(Caveat::to_string)).collect()
     }
+}
+
+/// A sentence without its full stop, if these named `sides` had one load with guarantees that are
+/// not known to be equal.
+pub(crate) fn unequal_guarantees(sides: &[(&str, &TargetResult)]) -> Option<String> {
+    sides.iter().find_map(|(_, one)| {
+        let mut alike = Vec::new();
+        for (name, other) in sides.iter().filter(|it| settings_of(it.1) == settings_of(one)) {
+            // A search measures the same load again.
+            if alike.iter().all(|it: &(&str, Guarantee)| it.0 != *name) {
+                alike.push((*name, other.guarantee()));
+            }
+        }
+        Some(Guarantee::mismatch(&alike)?.trim_end_matches('.').to_owned())
+    })
 }
 
 /// The targets and points whose figures count.

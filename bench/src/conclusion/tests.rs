@@ -6,7 +6,7 @@ use super::*;
 use crate::{
     compare::Comparison,
     random::Random,
-    report::{render_html, render_junit, render_markdown, render_summary},
+    report::{render_csv, render_html, render_junit, render_markdown, render_summary},
     result::{
         CALM, Capacity, DRIVER_BOUND, Delivery, EventFigures, EventStatus, FaultResult, Gap,
         Latency, LimitCheck, RateFigures, Repetition,
@@ -52,6 +52,12 @@ fn target(name: &str, kind: Kind, random: &mut Random) -> TargetResult {
         valid,
         invalid_reason: (!valid).then(|| "it was <late>".to_owned()),
         client: [("acks".to_owned(), if has_acks { "all" } else { "0" }.to_owned())].into(),
+        topic: [
+            ("replication.factor", "1"),
+            ("flush.messages", random.pick(&["1", "1", "1", "9", ""])),
+        ]
+        .map(|(name, value)| (name.to_owned(), value.to_owned()))
+        .into(),
         throughput_records_per_s: random.pick(&[1e3, 4e4]),
         ack_latency_us: latency(ack_us, has_p99),
         service_latency_us: latency(ack_us, has_p99),
@@ -191,6 +197,23 @@ fn the_answer_counts_each_bad_record_and_claims_nothing_for_an_invalid_target() 
                 assert!(claims.next().is_none_or(|it| it.0.starts_with("at least")), "{all}");
             }
         }
+    });
+}
+
+#[test]
+fn every_output_has_each_guarantee_and_unequal_ones_come_first() {
+    each_run(|run, conclusion| {
+        if Kind::of(run) == Kind::Sweep {
+            return;
+        }
+        let labels = Vec::from_iter(run.targets.iter().map(|it| it.guarantee().to_string()));
+        for text in outputs(run).into_iter().chain([render_csv(std::slice::from_ref(run))]) {
+            assert!(labels.iter().all(|it| text.contains(it)), "{labels:?}\n{text}");
+        }
+        let is_unequal = labels[1..].iter().any(|it| *it != labels[0] || it.contains("unknown"));
+        let is_void = conclusion.failure().is_some_and(|it| it.0 != Status::LimitMissed);
+        let first = conclusion.answer.get(usize::from(is_void)).map(Sentence::to_string);
+        assert_eq!(first.is_some_and(|it| it.starts_with("The guarantees ")), is_unequal);
     });
 }
 

@@ -4,11 +4,11 @@ use super::{
     application, backlog, floor,
     markup::{Element, element},
     sweep,
-    target_view::{TargetView, durability},
+    target_view::TargetView,
 };
 use crate::{
     advice::judge::target_of,
-    conclusion::{Caveat, Conclusion, Kind, Sentence, Weight},
+    conclusion::{Caveat, Conclusion, Kind, Sentence, Weight, unequal_guarantees},
     figure::{BROKER_CPU, COMMIT_RATE, Figure, GAP, LOST, MISHAPS, RATE, READ_RATE, Span},
     result::RunResult,
     units,
@@ -26,6 +26,12 @@ pub(crate) fn heading(runs: &[&RunResult], views: &[TargetView<'_>]) -> Element 
     let mut heading = element("header")
         .child(element("p").with("class", "kicker").text(title(runs[0])))
         .child(element("h1").text(&conclusions[0].question));
+    if runs.len() > 1 {
+        let views = TargetView::all(runs);
+        let unequal =
+            unequal_guarantees(&Vec::from_iter(views.iter().map(|it| (&*it.name, it.target))));
+        heading = heading.children(unequal.map(|it| claim("", &Sentence::new(it + "."), &[])));
+    }
     for (number, (run, conclusion)) in (1..).zip(runs.iter().zip(&conclusions)) {
         let label = if runs.len() > 1 { format!("({number}) ") } else { String::new() };
         let own = Vec::from_iter(views.iter().filter(|it| std::ptr::eq(it.run, *run)));
@@ -151,7 +157,7 @@ pub(crate) fn card(view: &TargetView<'_>) -> Element {
         .child(element("h2").text(&view.name))
         .children(view.product().map(|it| element("p").with("class", "product").text(it)))
         .children(view.runtime().map(|it| element("p").with("class", "soft").text(it)))
-        .child(element("p").with("class", "soft").text(durability(target)))
+        .child(element("p").with("class", "soft").text(target.guarantee()))
         .children(invalid.map(|reason| warning("Invalid result", &reason)))
         .child(element("p").with("class", "large").text(figures[0].text(target)))
         .child(element("p").with("class", "soft").text(figures[0]))

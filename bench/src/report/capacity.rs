@@ -4,7 +4,7 @@ use super::{
     chart::section,
     markup::{Element, element},
     points::Series,
-    target_view::{TargetView, durability},
+    target_view::TargetView,
 };
 use crate::{
     advice::judge::settings_of,
@@ -112,10 +112,16 @@ pub(crate) fn is_all(runs: &[&RunResult]) -> bool {
 pub(crate) fn rows(views: &[TargetView<'_>]) -> Vec<Vec<String>> {
     let columns = columns(views);
     let row = |view: &TargetView<'_>| {
-        [view.label()].into_iter().chain(columns.iter().map(|it| it.1(view.target))).collect()
+        [view.label(), view.target.guarantee().to_string()]
+            .into_iter()
+            .chain(columns.iter().map(|it| it.1(view.target)))
+            .collect()
     };
-    let titles =
-        ["Target"].into_iter().chain(columns.iter().map(|it| it.0)).map(str::to_owned).collect();
+    let titles = ["Target", "Guarantee"]
+        .into_iter()
+        .chain(columns.iter().map(|it| it.0))
+        .map(str::to_owned)
+        .collect();
     [titles].into_iter().chain(views.iter().map(row)).collect()
 }
 
@@ -140,6 +146,8 @@ pub(crate) fn sections(all: &[Series<'_>]) -> Element {
 
 fn table(views: &[TargetView<'_>]) -> Element {
     let columns = columns(views);
+    let is_ranked = views.len() > 1
+        && views.iter().all(|it| it.target.guarantee().is_same_as(views[0].target.guarantee()));
     let most = views.iter().map(|it| it.target.throughput_records_per_s).fold(1.0, f64::max);
     let row = |view: &TargetView<'_>| {
         let (target, small) = (view.target, |text: String| element("small").text(text));
@@ -147,8 +155,9 @@ fn table(views: &[TargetView<'_>]) -> Element {
         let name = element("th")
             .with("scope", "row")
             .text(view.label())
-            .child(small(view.invalid().unwrap_or_else(|| durability(target))))
-            .children((views.len() > 1).then(|| element("i").with("style", width)));
+            .child(small(target.guarantee().to_string()))
+            .children(view.invalid().map(small))
+            .children(is_ranked.then(|| element("i").with("style", width)));
         let cells = columns
             .iter()
             .map(|it| element("td").text(it.1(target)).children(it.2(target).map(small)));

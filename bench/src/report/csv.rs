@@ -33,6 +33,7 @@ pub fn render_csv(runs: &[RunResult]) -> String {
             .chain(backlog)
             .chain(added(view.target, &names))
             .chain(application(view.target).into_iter().filter(|_| has_application))
+            .chain([("guarantee".to_owned(), view.target.guarantee().to_string())])
             .collect::<Vec<_>>()
     };
     let rows: Vec<_> = views.iter().map(with_faults).collect();

@@ -53,9 +53,15 @@ fn figures(views: &[TargetView<'_>]) -> Vec<Vec<String>> {
     figures.retain(|figure| views.iter().any(|it| figure.of(it.target).is_some()));
     figures.extend([LOST, DUPLICATED]);
     let row = |view: &TargetView<'_>| {
-        [view.label()].into_iter().chain(figures.iter().map(|it| it.text(view.target))).collect()
+        [view.label(), view.target.guarantee().to_string()]
+            .into_iter()
+            .chain(figures.iter().map(|it| it.text(view.target)))
+            .collect()
     };
-    let titles = ["Target".to_owned()].into_iter().chain(figures.iter().map(ToString::to_string));
+    let titles = ["Target", "Guarantee"]
+        .map(str::to_owned)
+        .into_iter()
+        .chain(figures.iter().map(ToString::to_string));
     [titles.collect()].into_iter().chain(views.iter().map(row)).collect()
 }
 

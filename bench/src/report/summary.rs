@@ -3,10 +3,8 @@
 use millrace_base::text::escape_controls;
 
 use super::{
-    advice, application, backlog, events, faults, floor,
-    points::Series,
-    shown::shown,
-    target_view::{TargetView, durability},
+    advice, application, backlog, events, faults, floor, points::Series, shown::shown,
+    target_view::TargetView,
 };
 use crate::{
     conclusion::{Conclusion, Weight},
@@ -81,7 +79,7 @@ fn percentiles(latency: &Latency) -> String {
 
 fn target(view: &TargetView<'_>) -> String {
     let target = view.target;
-    let mut text = format!("{}: ", view.label());
+    let mut text = format!("{} [{}]: ", view.label(), target.guarantee());
     if target.has_backlog() {
         text += &backlog::phrase(|figure| target.backlog_median(figure));
     } else if target.has_application() {
@@ -95,8 +93,7 @@ fn target(view: &TargetView<'_>) -> String {
         .enumerate()
         .filter(|(at, it)| *at == 0 && !target.has_application() || it.of(target) > Some(0.0));
     text.extend(counts.map(|(_, it)| format!(", {it} {}", it.text(target))));
-    let remarks = [durability(target), target.note.clone()];
-    remarks.iter().filter(|it| !it.is_empty()).fold(text, |text, it| format!("{text}; {it}"))
+    if target.note.is_empty() { text } else { format!("{text}; {}", target.note) }
 }
 
 fn writes(view: &TargetView<'_>) -> String {

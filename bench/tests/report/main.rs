@@ -84,7 +84,10 @@ fn an_invalid_target_is_named_and_makes_no_claim() {
     assert!(claim.contains("on steady") && !claim.contains("spiky"), "{claim}");
     assert!(page.contains("Invalid result:"));
     let summary = report::render_summary(&run);
-    assert!(summary.contains(objection) && summary.contains("\nspiky (invalid): "), "{summary}");
+    assert!(
+        summary.contains(objection) && summary.contains("\nspiky (invalid) [acks=all"),
+        "{summary}"
+    );
 }
 
 #[test]
@@ -105,8 +108,8 @@ fn what_was_not_measured_is_empty_in_the_table() {
     let lines: Vec<&str> = table.lines().collect();
     assert_eq!(lines.len(), 2);
     assert!(lines[1].contains(",\"in memory, \"\"soon\"\" on disk\","), "{}", lines[1]);
-    let cells: Vec<&str> = between(lines[1], "on disk\",", "\n").split(',').collect();
-    let names: Vec<&str> = between(lines[0], "durability,", "\n").split(',').collect();
+    let cells: Vec<&str> = between(lines[1], "on disk\",", ",\"acks=all").split(',').collect();
+    let names: Vec<&str> = between(lines[0], "durability,", ",guarantee").split(',').collect();
     assert_eq!(cells.len(), names.len());
     let cell = |name: &str| names.iter().position(|it| *it == name).map(|at| cells[at]);
     assert_eq!(cell("end_to_end_latency_us_p99"), Some(""));
@@ -121,8 +124,11 @@ fn the_summary_has_the_answer_and_a_line_for_each_target_with_plain_spaces() {
         line.starts_with("sample-data: At 2,000 records/s, 99 % of records were ack"),
         "{line}"
     );
-    assert!(line.contains("\nsteady: 2,000 records/s, ack p50 3"), "{line}");
-    assert!(line.contains("\nspiky: 2,000 records/s") && !line.contains('\u{a0}'), "{line}");
+    assert!(
+        line.contains("\nsteady [acks=all, fsync, 1 replica]: 2,000 records/s, ack p50 3"),
+        "{line}"
+    );
+    assert!(line.contains("\nspiky [acks=all") && !line.contains('\u{a0}'), "{line}");
 }
 
 #[test]

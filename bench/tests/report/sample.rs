@@ -96,6 +96,10 @@ fn target(habits: &Habits, random: &mut Random) -> TargetResult {
         invalid_reason: None,
         durability: "flushed to disk before it is acknowledged".to_owned(),
         broker: BTreeMap::from([("flush.messages".to_owned(), "1".to_owned())]),
+        client: BTreeMap::from([("acks".to_owned(), "all".to_owned())]),
+        topic: [("flush.messages", "1"), ("replication.factor", "1")]
+            .map(|(name, value)| (name.to_owned(), value.to_owned()))
+            .into(),
         throughput_records_per_s: f64::from(RATE) - 0.4,
         throughput_bytes_per_s: f64::from(RATE) * 1024.0,
         ack_latency_us: scaled(1.0),

@@ -53,7 +53,10 @@ fn every_subscription_reads_the_whole_backlog_and_each_output_has_the_figures() 
     assert!(page.contains("Consumers read the backlog at ") && page.contains(">repetition 2<"));
     assert!(page.contains("Broker CPU is the sum") && !page.contains("Latency is measured"));
     let csv = file("result.csv");
-    let [names, cells] = [0, 1].map(|at| csv.lines().nth(at).expect("two lines").rsplit(','));
+    let [names, cells] = [0, 1].map(|at| csv.lines().nth(at).expect("two lines"));
+    // The last cell, which is the guarantee, has commas.
+    let [names, cells] = [(names, ",guarantee"), (cells, ",\"acks=")]
+        .map(|(line, last)| line.rsplit_once(last).expect(last).0.rsplit(','));
     let cell = |name| -> f64 {
         let found = names.clone().zip(cells.clone()).find(|(it, _)| *it == name);
         found.expect(name).1.parse().expect(name)

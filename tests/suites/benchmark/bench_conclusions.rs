@@ -4,7 +4,7 @@ use std::{process::Output, thread};
 
 use millrace_bench::result::RunResult;
 use millrace_tests::{
-    broker::fresh_folder,
+    broker::{Broker, Options, fresh_folder},
     cluster::{Cluster, eventually},
     command::{done, failed, run},
 };
@@ -111,6 +111,25 @@ fn the_first_sentence_answers_the_question_of_the_run() {
         let (result, output) = bench.run(&[flags, "--partitions=1"]);
         let first = first_sentence(&bench, &output);
         assert!(first.starts_with(if result.valid { answer } else { "This run is" }), "{first}");
+    }
+}
+
+#[test]
+fn the_first_sentence_says_that_the_guarantees_differ() {
+    let bench = Bench::start();
+    let lax =
+        Broker::start(Options::default().with_shards(1).with("log.flush.interval.messages", "99"));
+    let targets = format!("--targets={},{}", bench.broker.bootstrap(), lax.bootstrap());
+    let load = ["run", &targets, "--rate=20", "--partitions=1", "--duration=1", "--warmup=0"];
+    let (result, output) = bench.command("out", &load);
+    let first = first_sentence(&bench, &output);
+    assert_eq!(first.starts_with("The guarantees differ, so nothing is ranked"), result.valid);
+    let files = ["summary.md", "report.html", "junit.xml", "result.csv"];
+    for text in
+        files.map(|it| bench.text(&format!("out/{it}"))).into_iter().chain([printed(&output)])
+    {
+        let labels = ["acks=all, fsync, 1 replica", "acks=all, no fsync, 1 replica"];
+        assert!(labels.iter().all(|it| text.contains(it)), "{text}");
     }
 }
 
