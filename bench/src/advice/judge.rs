@@ -1,6 +1,9 @@
 //! How the points of an exploration or a sweep compare, and when two of them tie.
 
+use std::fmt;
+
 use crate::{
+    figure::{BROKER_CPU, CLIENT_CPU},
     result::{Fit, Latency, Preference, Question, Repetition, TargetResult},
     spread::Spread,
 };
@@ -9,7 +12,7 @@ use crate::{
 const ROOMY: f64 = 0.8;
 
 /// Medians that differ by less than this factor tie, however steady the repetitions are.
-const SAME: f64 = 1.05;
+pub(crate) const SAME: f64 = 1.05;
 
 /// Other settings replace the present ones only if they cost at most this share of them.
 const WORTHWHILE: f64 = 0.9;
@@ -55,11 +58,53 @@ pub(crate) fn latency_us(point: &TargetResult) -> Spread {
 
 /// The CPU time of the broker and the clients for each record. A remote broker's is not seen.
 pub(crate) fn cpu_us(point: &TargetResult) -> Spread {
-    let sum = |it: &Repetition| {
-        let client = it.client_cpu_us_per_record.or(point.client_cpu_us_per_record)?;
-        Some(client + it.broker_cpu_us_per_record.unwrap_or(0.0))
-    };
-    Spread::of(point.repetitions.iter().filter_map(sum))
+    Cpu::of_tuning([point]).of(point)
+}
+
+/// Whose CPU time per record a chart or a table shows. Displayed, it is the figure's name.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Cpu {
+    Broker,
+    Client,
+    Both,
+}
+
+impl Cpu {
+    /// That of the brokers, as in the tables of a sweep, unless none of them was seen.
+    pub(crate) fn of_sweep<'p>(points: impl IntoIterator<Item = &'p TargetResult>) -> Self {
+        let is_seen = points.into_iter().any(|it| it.broker_cpu_us_per_record.is_some());
+        if is_seen { Self::Broker } else { Self::Client }
+    }
+
+    /// The sum that an exploration minimizes, if the brokers of all `points` were seen.
+    pub(crate) fn of_tuning<'p>(points: impl IntoIterator<Item = &'p TargetResult>) -> Self {
+        let is_unseen =
+            |it| Self::Both.of(it).median.is_nan() && !Self::Client.of(it).median.is_nan();
+        if points.into_iter().any(is_unseen) { Self::Client } else { Self::Both }
+    }
+
+    /// Over the repetitions of `point`, in microseconds.
+    pub(crate) fn of(self, point: &TargetResult) -> Spread {
+        let each = point.repetitions.iter().filter_map(|it| {
+            let client = it.client_cpu_us_per_record.or(point.client_cpu_us_per_record);
+            match self {
+                Self::Broker => it.broker_cpu_us_per_record,
+                Self::Client => client,
+                Self::Both => Some(client? + it.broker_cpu_us_per_record?),
+            }
+        });
+        Spread::of(each)
+    }
+}
+
+impl fmt::Display for Cpu {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Broker => write!(out, "{BROKER_CPU}"),
+            Self::Client => write!(out, "{CLIENT_CPU}"),
+            Self::Both => write!(out, "broker and {CLIENT_CPU}"),
+        }
+    }
 }
 
 /// Its throughput over its repetitions, or over the whole measured seconds of a single one.

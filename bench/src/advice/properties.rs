@@ -86,7 +86,7 @@ pub(super) fn can_lose(acks: &str, facts: &BTreeMap<String, String>) -> String {
         Some(_) => {
             " Records are not fsynced first, so a power cut of all replicas loses the newest."
         }
-        None => "",
+        None => " The cluster does not reveal whether records are fsynced first.",
     };
     copies + power
 }
@@ -128,7 +128,7 @@ fn findings(best: &Recommendation, point: &TargetResult, question: Question) -> 
         question.percentile,
         if is_end_to_end(point) { "end-to-end" } else { "acknowledgement" },
     ));
-    text += &comment(&best.can_lose);
+    text += &comment(&format!("Guarantee: {}. {}", point.guarantee(), best.can_lose));
     for tie in &best.ties {
         text += &comment(&format!("A tie: {}", tie[1..].join(" ")));
     }

@@ -2,11 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use super::interval;
 use crate::{
     bootstrap,
     result::{BacklogFigure, Estimate, FaultKind, FaultResult, Repetition, TargetResult},
-    spread::Spread,
+    spread::{Spread, ratio_range},
     units,
 };
 
@@ -40,6 +39,8 @@ pub enum Verdict {
     Better,
     /// Beyond both, for the worse.
     Worse,
+    /// The guarantees differ.
+    NotRanked,
 }
 
 /// Where a figure is found, and whether more of it is worse.
@@ -87,7 +88,7 @@ const FIGURES: [Figure; 6] = [
         format: units::duration,
     },
     Figure {
-        name: "end to end p99",
+        name: "end-to-end p99",
         key: "end_to_end_p99_us",
         more_is_worse: true,
         whole: |it| it.end_to_end_latency_us.as_ref()?.p99,
@@ -257,6 +258,19 @@ pub(crate) fn estimates(target: &TargetResult, seed: u64) -> BTreeMap<String, Es
     of_writes.chain(of_backlog).collect()
 }
 
+/// The regression of a target that kept up with the rate `before`, and does not `after`.
+pub(super) fn fell_behind(before: &TargetResult, after: &TargetResult) -> Change {
+    Change {
+        target: after.name.clone(),
+        figure: FIGURES[0].name,
+        before: before.throughput_records_per_s,
+        after: after.throughput_records_per_s,
+        interval: None,
+        verdict: Verdict::Worse,
+        format: units::whole,
+    }
+}
+
 /// All figures that both targets have.
 pub(super) fn changes(
     before: &TargetResult,
@@ -270,6 +284,7 @@ pub(super) fn changes(
     let changes = figures
         .iter()
         .chain(&FURTHER_FIGURES)
+        .filter(|it| !it.key.starts_with("ack_") || before.has_acks() && after.has_acks())
         .filter_map(move |it| it.change(before, after, threshold));
     changes.collect::<Vec<_>>().into_iter()
 }
@@ -310,7 +325,7 @@ impl Metric {
         threshold: f64,
     ) -> Option<Change> {
         let (ours, theirs) = (usable(one.1), usable(other.1));
-        let interval = interval::of_ratio(&ours, &theirs);
+        let interval = ratio_range(&ours, &theirs);
         let (before, after) = match interval {
             Some(_) => (Spread::of(ours).median, Spread::of(theirs).median),
             None => (one.0?, other.0?),

@@ -26,19 +26,22 @@ impl fmt::Display for Verdict {
             Self::PerhapsNoise => "may be noise",
             Self::Better => "better",
             Self::Worse => "WORSE",
+            Self::NotRanked => "not ranked",
         })
     }
 }
 
 impl fmt::Display for Comparison {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.mismatch.iter().try_for_each(|it| writeln!(out, "{}", escape_controls(it)))?;
         let mut target = "";
         for change in &self.changes {
             if target != change.target {
                 target = &change.target;
                 let names = ["before", "after", "change", "range by repetitions"];
                 let [before, after, by, range] = names;
-                writeln!(out, "{}", escape_controls(target))?;
+                let guarantee = self.guarantees.get(target).map_or("", String::as_str);
+                writeln!(out, "{}: {guarantee}", escape_controls(target))?;
                 writeln!(out, "  {:22}{before:>11}{after:>11}{by:>9}  {range:>20}", "")?;
             }
             let value = |it| (change.format)(it).replace('\u{a0}', " ");

@@ -128,3 +128,13 @@ fn delivery_fault_gaps_and_commits_are_compared() {
         comparison.worse().map(|it| format!("{} {}", it.figure, it.percent())).collect();
     assert_eq!(worse, ["commit p99 +100 %", "gap after a kill +100 %", "duplicated new"]);
 }
+
+#[test]
+fn a_target_that_falls_behind_only_in_the_later_run_has_regressed() {
+    let (good, mut behind) = (run(&[100.0]), run(&[100.0]));
+    let target = &mut behind.targets[0];
+    (target.valid, target.behind) = (false, Some(Behind::Brokers));
+    target.throughput_records_per_s = 400.0;
+    let comparison = Comparison::between(&good, &behind, 0.1).expect("of one scenario");
+    assert_eq!(Vec::from_iter(comparison.worse().map(Change::percent)), ["-60 %"]);
+}

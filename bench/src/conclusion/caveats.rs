@@ -10,7 +10,8 @@ use super::{
 use crate::{
     advice::judge::target_of,
     figure::Span,
-    result::{EventStatus, FaultKind, PRODUCT, RunResult, TargetResult},
+    result::{Advice, EventStatus, FaultKind, PRODUCT, RunResult, TargetResult},
+    scenario::Scenario,
     units,
 };
 
@@ -70,10 +71,18 @@ pub(super) fn all(run: &RunResult, kind: Kind, checks: &[Check]) -> Vec<Caveat> 
         check.failure.iter().for_each(|it| add(Weight::Warning, title, it.clone()));
     }
     busy_disk(run).into_iter().for_each(|it| add(Weight::Warning, "Busy disk", it));
+    let load = Scenario::parse("", &run.manifest.scenario_toml);
+    let has_rounds = kind == Kind::Sweep && load.is_ok_and(|it| it.is_bounded());
+    let advised = run.advice.iter().flat_map(Advice::safest);
+    for target in advised.filter_map(|it| run.targets.get(it.point)) {
+        add(Weight::Remark, "Guarantee", guarantee(run, target));
+    }
     // An exploration's short loads promise nothing anyway.
     for target in run.targets.iter().filter(|it| it.phase.is_none()) {
         let named = |text: String| format!("{}: {text}", target.name);
-        trend::of(target).into_iter().for_each(|it| add(Weight::Warning, "Trend", named(it)));
+        // Three rounds are in order by chance at a third of a sweep's many points.
+        let trend = trend::of(target).filter(|_| !has_rounds || target.repetitions.len() > 3);
+        trend.into_iter().for_each(|it| add(Weight::Warning, "Trend", named(it)));
         target
             .throttling
             .iter()
@@ -85,9 +94,7 @@ pub(super) fn all(run: &RunResult, kind: Kind, checks: &[Check]) -> Vec<Caveat> 
         let blame = host_blame(target).filter(|_| target.point.is_none());
         blame.into_iter().for_each(|it| add(Weight::Remark, "Host", named(it)));
         if kind != Kind::Sweep {
-            let it = target.guarantee();
-            let place = place(run, target_of(target));
-            add(Weight::Remark, "Guarantee", format!("{it}{place}. {}", it.meaning()));
+            add(Weight::Remark, "Guarantee", guarantee(run, target));
         }
         if !target.has_acks() {
             let text = "nothing is acknowledged, so latencies and limits are end to end";
@@ -98,6 +105,11 @@ pub(super) fn all(run: &RunResult, kind: Kind, checks: &[Check]) -> Vec<Caveat> 
     let titles = Vec::from_iter(all.iter().map(|it| it.title));
     all.sort_by_key(|it| (Reverse(it.weight), titles.iter().position(|title| *title == it.title)));
     all
+}
+
+fn guarantee(run: &RunResult, target: &TargetResult) -> String {
+    let it = target.guarantee();
+    format!("{it}{}. {}", place(run, target_of(target)), it.meaning())
 }
 
 fn busy_disk(run: &RunResult) -> Option<String> {

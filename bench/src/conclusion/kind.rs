@@ -58,7 +58,8 @@ impl Kind {
             return format!("Which rate keeps {}?", bound(it.percentile, it.max_latency_ms));
         }
         let question = match self {
-            Self::Tuning | Self::Search | Self::Sweep => "Which settings are best?",
+            Self::Tuning | Self::Search => "Which settings are best?",
+            Self::Sweep => sweep::question(run),
             Self::Application => "Does the application keep up?",
             Self::Capacity => "How much can the brokers carry?",
             Self::Backlog => "How fast is a backlog read?",

@@ -7,6 +7,7 @@
 //! |---|---|
 //! | `kind` | Which question a run asks, and which part answers it |
 //! | `load`, `sweep`, `tuning`, `application` | The answers |
+//! | `points`, `duel` | The best points of a sweep, and which of two targets is faster |
 //! | `checks` | Validity and limits, from which the exit code follows |
 //! | `caveats`, `trend` | What else may have shaped the figures |
 //! | `sentence` | Text with stressed figures |
@@ -14,8 +15,10 @@
 mod application;
 mod caveats;
 mod checks;
+pub(crate) mod duel;
 mod kind;
 mod load;
+pub(crate) mod points;
 mod sentence;
 mod sweep;
 mod trend;
@@ -140,5 +143,7 @@ fn mishaps(run: &RunResult) -> String {
     sides(run).into_iter().filter_map(clause).collect()
 }
 
+#[cfg(test)]
+mod sweep_tests;
 #[cfg(test)]
 mod tests;

@@ -10,7 +10,7 @@ use super::{
     target_view::TargetView,
 };
 use crate::{
-    advice::judge::{self, cpu_us, latency_us},
+    advice::judge::{self, Cpu, cpu_us, latency_us},
     conclusion::host_blame,
     figure::Span,
     result::{Advice, Fit, Phase, Preference, Recommendation, TargetResult},
@@ -115,6 +115,11 @@ impl<'r> Winner<'_, 'r> {
         verdict(self.best.fit, self.point)
     }
 
+    /// The name of the CPU time that its points have.
+    fn cpu(&self) -> Cpu {
+        Cpu::of_tuning([self.point])
+    }
+
     pub(crate) fn latency(&self) -> String {
         units::duration(latency_us(self.point).median)
     }
@@ -151,9 +156,10 @@ impl<'r> Winner<'_, 'r> {
         let bytes = bytes
             .map(|(new, old)| format!(" It stores {:.0}\u{a0}% of the bytes.", 100.0 * new / old));
         Some(format!(
-            "The change takes p{} {}, and CPU per record {}.{}",
+            "The change takes p{} {}, and {} {}.{}",
             self.advice.question.percentile,
             both(|it| latency_us(it).median),
+            self.cpu(),
             both(|it| cpu_us(it).median),
             bytes.unwrap_or_default()
         ))
@@ -211,10 +217,10 @@ impl<'r> Winner<'_, 'r> {
             format!("from {} to {}", format(of(first)), format(of(last)))
         };
         Some(format!(
-            "From {from} to {to}\u{a0}ms, p{} goes {}, CPU per record {}, and records per batch \
-             {}.",
+            "From {from} to {to}\u{a0}ms, p{} goes {}, {} {}, and records per batch {}.",
             self.advice.question.percentile,
             change(|it| latency_us(it).median, units::duration),
+            self.cpu(),
             change(|it| cpu_us(it).median, units::duration),
             change(
                 |it| it.stored_batches.as_ref().map_or(f64::NAN, |it| it.records),
@@ -237,9 +243,10 @@ impl<'r> Winner<'_, 'r> {
         let (ratio, (codec, point)) = others.min_by(|one, other| one.0.total_cmp(&other.0))?;
         let [with, without] = [*point, plain].map(|it| units::duration(cpu_us(it).median));
         Some(format!(
-            "{codec} stores the least, {:.0}\u{a0}% of the bytes, for {with} of CPU per record in \
-             place of {without}.",
-            ratio * 100.0
+            "{codec} stores the least, {:.0}\u{a0}% of the bytes, for {with} of {} in place of \
+             {without}.",
+            ratio * 100.0,
+            self.cpu()
         ))
     }
 
@@ -262,7 +269,8 @@ impl<'r> Winner<'_, 'r> {
         let other = end_to_end.to_string();
         let latency_name = Span::judged(point).p(self.advice.question.percentile).to_string();
         let latency = (latency_name.as_str(), units::duration(latency_us(point).median));
-        let cpu = ("CPU per record", units::duration(cpu_us(point).median));
+        let cpu_name = self.cpu().to_string();
+        let cpu = (cpu_name.as_str(), units::duration(cpu_us(point).median));
         let (large, small) = if self.saves_cpu() { (cpu, latency) } else { (latency, cpu) };
         let facts = [
             small,
@@ -274,6 +282,7 @@ impl<'r> Winner<'_, 'r> {
         let meaning = format!("{}\n{}", large.0, self.runs(point));
         element("article")
             .child(heading)
+            .child(element("p").with("class", "soft").text(point.guarantee()))
             .child(element("p").with("class", "large").text(large.1))
             .child(element("p").with("class", "soft lines").text(meaning))
             .child(element("dl").children(facts.map(term)))
@@ -348,14 +357,10 @@ fn answer(safest: &Winner<'_, '_>, weaker: &[Winner<'_, '_>]) -> Element {
     let view = &safest.series.view;
     let name = element("h2").with("class", view.tint).text(&view.name);
     let soft = |text: &str| element("p").with("class", "soft").text(text);
-    let seen = match safest.point.broker_cpu_us_per_record {
-        Some(_) => "broker and clients",
-        None => "the clients only",
-    };
     let about = format!(
-        "{}; {}. Within the limit, the settings with {} win. CPU time is that of {seen}.",
+        "{}. {} Within the limit, the settings with {} win.",
         view.product().unwrap_or(&view.name),
-        replication(safest.point),
+        safest.point.guarantee().meaning(),
         goal(safest.advice).0
     );
     let mut answer = element("div").with("class", "answer");
@@ -386,32 +391,24 @@ fn answer(safest: &Winner<'_, '_>, weaker: &[Winner<'_, '_>]) -> Element {
     ])
 }
 
-fn replication(point: &TargetResult) -> String {
-    let factor = point.topic.get("replication.factor").map_or("unknown", |it| it);
-    let fsync = match point.topic.get("flush.messages").map(String::as_str) {
-        Some("1") => ", fsync before each acknowledgement",
-        Some(_) => ", no fsync before an acknowledgement",
-        None => "",
-    };
-    format!("replication factor {factor}{fsync}")
-}
-
 /// The recommendations as a table, with the titles first.
 pub(crate) fn rows(winners: &[Winner<'_, '_>]) -> Vec<Vec<String>> {
+    let cpu = Cpu::of_tuning(winners.iter().map(|it| it.point));
     let row = |it: &Winner<'_, '_>| {
         let settings = it.settings();
-        let mut cells = vec![it.view().name, it.fit().to_owned()];
+        let name = format!("{} with {}", it.series.view.name, it.point.guarantee());
+        let mut cells = vec![name, it.fit().to_owned()];
         cells.extend(
             [BATCH, LINGER, CODEC]
                 .map(|name| sweep::value(&settings, name).unwrap_or_default().to_owned()),
         );
         let latency = format!("{} {}", it.latency(), sweep::latency_name(it.point));
-        cells.extend([latency, units::duration(cpu_us(it.point).median), it.maximum(it.point)]);
+        cells.extend([latency, units::duration(cpu.of(it.point).median), it.maximum(it.point)]);
         cells
     };
     let percentile = winners.first().map_or(99.0, |it| it.advice.question.percentile);
     let latency = format!("p{percentile}");
     let titles =
-        ["For", "Verdict", BATCH, LINGER, CODEC, &latency, "CPU per record", "Max. records/s"];
+        ["For", "Verdict", BATCH, LINGER, CODEC, &latency, &cpu.to_string(), "Max. records/s"];
     std::iter::once(titles.map(str::to_owned).to_vec()).chain(winners.iter().map(row)).collect()
 }

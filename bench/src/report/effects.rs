@@ -10,8 +10,9 @@ use super::{
     sweep::{self, ACKS, Settings},
 };
 use crate::{
-    advice::judge::{cpu_us, latency_us, records_per_s},
+    advice::judge::{Cpu, latency_us, records_per_s},
     result::{Phase, TargetResult},
+    scenario::is_guarantee_setting,
     spread::Spread,
     units,
 };
@@ -36,9 +37,14 @@ impl Measure {
         Self { title, phase, of: latency_us, format: units::duration, limit, is_latency: true }
     }
 
-    pub(crate) fn cpu(phase: Option<Phase>) -> Self {
-        let title = "CPU per record".to_owned();
-        Self { title, phase, of: cpu_us, format: units::duration, limit: None, is_latency: false }
+    pub(crate) fn cpu(phase: Option<Phase>, cpu: Cpu) -> Self {
+        let of: fn(&TargetResult) -> Spread = match cpu {
+            Cpu::Broker => |it| Cpu::Broker.of(it),
+            Cpu::Client => |it| Cpu::Client.of(it),
+            Cpu::Both => |it| Cpu::Both.of(it),
+        };
+        let title = cpu.to_string();
+        Self { title, phase, of, format: units::duration, limit: None, is_latency: false }
     }
 
     pub(crate) fn throughput(phase: Option<Phase>) -> Self {
@@ -46,7 +52,7 @@ impl Measure {
             title: "Maximum records/s".to_owned(),
             of: records_per_s,
             format: units::short,
-            ..Self::cpu(phase)
+            ..Self::cpu(phase, Cpu::Both)
         }
     }
 }
@@ -67,6 +73,8 @@ pub(crate) fn rows(all: &[Series<'_>], base: &Settings, measures: &[Measure]) ->
         if measures.len() == 3 { ("trio", 300.0) } else { ("pair", Size::Narrow.width()) };
     let phase = measures.first().and_then(|it| it.phase);
     let mut axes = sweep::axes(points().filter(|it| it.phase == phase));
+    // A sweep has these charts for each guarantee.
+    axes.retain(|it| phase.is_some() || it.0 == ACKS || !is_guarantee_setting(&it.0));
     axes.sort_by_key(|it| it.0 != sweep::LINGER);
     let row = |(name, values): &(String, Vec<String>)| {
         let charts = measures.iter().map(|it| chart(all, base, (name, values), it, width));
@@ -125,10 +133,11 @@ fn chart(
         let marks = draw(marks, |at| x(at) + shift, &up, is_ordered, format);
         drawing = drawing.child(marks.with("class", series.view.tint));
     }
-    let key = all
-        .iter()
-        .filter(|_| all.len() > 1)
-        .map(|it| (it.view.tint, it.view.name.clone(), String::new()));
+    let guarantee = |series: &Series<'_>| {
+        let found = series.find(measure.phase, base).map(TargetResult::guarantee);
+        found.map(|it| if name == ACKS { it.storage() } else { it.to_string() }).unwrap_or_default()
+    };
+    let key = all.iter().map(|it| (it.view.tint, it.view.name.clone(), guarantee(it)));
     half(&title, "", legend(key), drawing)
 }
 
@@ -151,7 +160,8 @@ fn nearest(
 ) -> Option<(Spread, bool)> {
     let own = series.points.iter().filter(|it| it.phase == measure.phase);
     let own = own.map(|it| (sweep::settings(it), it));
-    let own = own.filter(|it| sweep::value(&it.0, name) == sweep::value(wanted, name));
+    let is_fixed = |it: &&(String, String)| it.0 == name || is_guarantee_setting(&it.0);
+    let own = own.filter(|it| wanted.iter().filter(is_fixed).all(|fixed| it.0.contains(fixed)));
     let (found, point) =
         own.max_by_key(|it| it.0.iter().filter(|it| wanted.contains(it)).count())?;
     Some(((measure.of)(point), point.valid && found == *wanted))

@@ -2,7 +2,9 @@
 
 use super::{percentiles::Curve, target_view::TargetView};
 use crate::{
-    result::{FsyncFloor, RunResult},
+    conclusion::points::has_floor,
+    result::{FsyncFloor, Repetition, RunResult},
+    spread::Spread,
     units,
 };
 
@@ -22,8 +24,14 @@ pub(crate) fn curves<'r>(runs: &[&'r RunResult]) -> Vec<Curve<'r>> {
 /// A target's p99 divided by the floor's. The floor is no reference for a target without fsync.
 pub(crate) fn ratio(view: &TargetView<'_>) -> Option<f64> {
     let floor = view.run.fsync_floor.as_ref()?.latency_us.p99?;
-    let flushes = view.target.durability.contains("flush.messages=1 ");
+    let flushes = has_floor(view.run, view.target);
     Some(view.target.ack_latency_us.p99? / floor).filter(|ratio| flushes && ratio.is_finite())
+}
+
+/// Its p50 and p99, each as the median over its repetitions.
+pub(crate) fn medians(floor: &FsyncFloor) -> [Option<f64>; 2] {
+    let both: [fn(&Repetition) -> Option<f64>; 2] = [|it| it.ack_p50_us, |it| it.ack_p99_us];
+    both.map(|of| Some(Spread::of(floor.repetitions.iter().filter_map(of)).median))
 }
 
 /// What the floor is, with its figures.

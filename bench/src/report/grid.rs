@@ -10,7 +10,7 @@ use super::{
     sweep::{self, BATCH, LINGER, Settings},
 };
 use crate::{
-    advice::judge::{cpu_us, latency_us},
+    advice::judge::{Cpu, latency_us},
     quantity,
     result::{Phase, TargetResult},
     units,
@@ -44,8 +44,8 @@ impl Figure {
     }
 
     /// The two lines of a cell.
-    fn lines(self, point: &TargetResult, batch_size: &str) -> [String; 2] {
-        let cpu = || format!("{} CPU", units::duration(cpu_us(point).median));
+    fn lines(self, point: &TargetResult, batch_size: &str, cpu: Cpu) -> [String; 2] {
+        let cpu = || format!("{} CPU", units::duration(cpu.of(point).median));
         match (self, &point.stored_batches) {
             (Self::Batches, Some(it)) => {
                 let full = quantity::bytes(batch_size)
@@ -69,6 +69,7 @@ pub(crate) struct Maps<'m, 'r> {
     pub(crate) all: &'m [Series<'r>],
     pub(crate) phase: Option<Phase>,
     pub(crate) figure: Figure,
+    pub(crate) cpu: Cpu,
     /// The points whose cells get a frame, each with the name of its target.
     pub(crate) chosen: Vec<(String, Settings)>,
 }
@@ -166,7 +167,8 @@ impl<'r> Maps<'_, 'r> {
                 drawing = drawing.children(cell).children(outline);
             }
         }
-        half(&title, "", name(&series.view), drawing)
+        let guarantee = points.first().map(|it| it.1.guarantee().to_string());
+        half(&title, &guarantee.unwrap_or_default(), name(&series.view), drawing)
     }
 
     fn cell(
@@ -185,7 +187,7 @@ impl<'r> Maps<'_, 'r> {
         };
         let level =
             value.map_or(0, |it| [1.0, 2.0, 3.0].partition_point(|step| *step < shade.place(it)));
-        let [main, minor] = self.figure.lines(point, batch);
+        let [main, minor] = self.figure.lines(point, batch, self.cpu);
         [
             bar(
                 if is_over { "over" } else { SHADES[level] },

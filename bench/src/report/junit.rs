@@ -1,6 +1,10 @@
 //! A result as JUnit XML, which CI systems show as tests: a case for each check of its conclusion.
 
-use super::markup::{Element, element};
+use super::{
+    markup::{Element, element},
+    shown::shown,
+    summary::figure_lines,
+};
 use crate::{
     conclusion::{Check, Conclusion, Weight},
     result::RunResult,
@@ -12,7 +16,12 @@ fn suite(run: &RunResult) -> Element {
         let failure = failure.as_ref().map(|it| element("failure").with("message", it).text(it));
         element("testcase").with("classname", &run.scenario).with("name", name).children(failure)
     };
-    let text = conclusion.lines(Weight::Notice).join("\n").replace('\u{a0}', " ");
+    let mut lines = conclusion.lines(Weight::Notice);
+    // The conclusion does not name the guarantee of each point.
+    if run.targets.iter().any(|it| it.point.is_some()) {
+        lines.extend(figure_lines(&shown(run)));
+    }
+    let text = lines.join("\n").replace('\u{a0}', " ");
     element("testsuite")
         .with("name", &run.scenario)
         .with("tests", conclusion.checks.len())

@@ -3,8 +3,13 @@
 use millrace_base::text::escape_controls;
 
 use super::{
-    advice, answer, application, backlog, capacity, events, faults, points::Series, preheat,
-    shown::shown, summary, sweep, target_view::TargetView,
+    advice, answer, application, backlog, capacity, events, faults,
+    points::Series,
+    preheat,
+    shown::shown,
+    summary, sweep,
+    target_view::TargetView,
+    versus::{self, Table},
 };
 use crate::{
     conclusion::{Conclusion, Sentence},
@@ -83,6 +88,20 @@ fn advised(all: &[Series<'_>], blocks: &mut Vec<String>) {
     }
 }
 
+fn swept(run: &RunResult, all: &[Series<'_>]) -> Vec<String> {
+    let part = |level: &str, it: &Table<'_>| {
+        [format!("{level} {}", plain(&it.title)), plain(&it.meaning), table(&it.cells)]
+    };
+    let mut blocks = Vec::from_iter(Table::of_bests(run).iter().flat_map(|it| part("###", it)));
+    if !blocks.is_empty() {
+        blocks.extend([plain(versus::METHOD), "### At equal settings".to_owned()]);
+        blocks.extend(Table::of_points(run).iter().flat_map(|it| part("####", it)));
+    }
+    blocks.push("### The best settings for each guarantee".to_owned());
+    blocks.push(table(&sweep::best_rows(&sweep::bests(all))));
+    blocks
+}
+
 fn blocks(run: &RunResult) -> Vec<String> {
     let conclusion = Conclusion::of(run);
     let run = &shown(run);
@@ -110,7 +129,7 @@ fn blocks(run: &RunResult) -> Vec<String> {
         return blocks;
     }
     if run.manifest.goal.is_none() && run.targets.iter().any(|it| it.point.is_some()) {
-        blocks.push(table(&sweep::best_rows(&sweep::bests(&all))));
+        blocks.extend(swept(run, &all));
     }
     if events::are_present(&views) {
         blocks.push(indented(events::sketch(&views).iter().map(String::as_str)));

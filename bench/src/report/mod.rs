@@ -42,6 +42,7 @@ mod sweep;
 mod target_view;
 mod time_axis;
 mod timeline;
+mod versus;
 
 pub use csv::render_csv;
 pub(crate) use floor::NAME as FLOOR_NAME;

@@ -1,15 +1,17 @@
 //! A sweep or a search: throughput against p99 with its Pareto front, and a line for each point.
 
+use std::collections::BTreeSet;
+
 use super::{
     axis::Axis,
     chart::{Frame, Size, figure, line, trace},
     key::key,
     markup::{Element, element, label},
-    target_view::{TINTS, TargetView, durability},
+    target_view::{TINTS, TargetView},
 };
 use crate::{
-    advice::judge::acks_of,
-    result::{RunResult, TargetResult},
+    figure::{BROKER_CPU, Figure, RATE, Span},
+    result::{Guarantee, RunResult, TargetResult},
     units,
 };
 
@@ -53,19 +55,22 @@ impl<'r> Series<'r> {
 
     fn dots(&self) -> impl Iterator<Item = Dot> {
         let valid = (1..).zip(&self.points).filter(|(_, it)| it.valid);
-        valid.filter_map(|(at, it)| Some((at, it.throughput_records_per_s, it.ack_latency_us.p99?)))
+        let tail = |it: &TargetResult| Span::judged(it).p(99.0).of(it);
+        valid.filter_map(move |(at, it)| Some((at, it.throughput_records_per_s, tail(it)?)))
     }
 
-    fn acks(&self, dot: &Dot) -> &str {
-        acks_of(self.points[dot.0 - 1])
+    fn guarantee(&self, dot: &Dot) -> Guarantee {
+        self.points[dot.0 - 1].guarantee()
     }
 
-    /// The points that no other with their `acks` beats in latency at the same or a higher rate,
+    /// The points that no other with their guarantee beats in latency at the same or a higher rate,
     /// slowest first.
     fn front(&self) -> Vec<Dot> {
         let is_beaten = |dot: &Dot| {
             self.dots().any(|it| {
-                it.1 * SAME_RATE >= dot.1 && it.2 < dot.2 && self.acks(&it) == self.acks(dot)
+                it.1 * SAME_RATE >= dot.1
+                    && it.2 < dot.2
+                    && self.guarantee(&it) == self.guarantee(dot)
             })
         };
         let mut front: Vec<Dot> = self.dots().filter(|dot| !is_beaten(dot)).collect();
@@ -114,7 +119,7 @@ fn plot(series: &[Series<'_>], size: Size) -> Element {
         .drawing("99th percentile against throughput")
         .child(frame.rows(&up, units::duration))
         .children(across.ticks.iter().flat_map(mark))
-        .child(label(0.0, 12.0, "start", "p99 ack latency"))
+        .child(label(0.0, 12.0, "start", "p99 latency"))
         .child(label(frame.across().1, bottom + 42.0, "end", "records per second"))
         .children(series.iter().map(|it| draw(it, place, &mut numbered)))
 }
@@ -129,7 +134,8 @@ fn draw(
     let circle = |dot: Dot| {
         let (class, radius) = if front.contains(&dot) { ("fill", 6) } else { ("dot", 4) };
         let (x, y) = place(&dot);
-        let title = element("title").text(&series.points[dot.0 - 1].name);
+        let name = &series.points[dot.0 - 1].name;
+        let title = element("title").text(format!("{name}: {}", series.guarantee(&dot)));
         element("circle")
             .with("class", class)
             .at("cx", x)
@@ -144,33 +150,31 @@ fn draw(
             label(x + 8.0, y + 16.0, "start", dot.0).with("class", "name")
         })
     };
+    let guarantees = BTreeSet::from_iter(front.iter().map(|it| series.guarantee(it)));
     element("g")
         .with("class", series.view.tint)
-        .children(["0", "1", "all"].map(|acks| {
-            trace(
-                "thin",
-                front.iter().filter(|it| series.acks(it) == acks).map(|dot| Some(place(dot))),
-            )
+        .children(guarantees.into_iter().map(|guarantee| {
+            let own = front.iter().filter(|it| series.guarantee(it) == guarantee);
+            trace("thin", own.map(|dot| Some(place(dot))))
         }))
         .children(series.dots().map(circle))
         .children(front.iter().filter_map(number))
 }
 
-type Column = (&'static str, fn(&TargetResult) -> Option<f64>, fn(f64) -> String);
-
-const COLUMNS: [Column; 6] = [
-    ("records/s", |it| Some(it.throughput_records_per_s), units::whole),
-    ("p50", |it| it.ack_latency_us.p50, units::duration),
-    ("p99", |it| it.ack_latency_us.p99, units::duration),
-    ("p99.9", |it| it.ack_latency_us.p99_9, units::duration),
-    ("p99 end-to-end", |it| it.end_to_end_latency_us.as_ref()?.p99, units::duration),
-    ("CPU per record", |it| it.broker_cpu_us_per_record, units::duration),
+const COLUMNS: [Figure; 7] = [
+    RATE,
+    Span::Ack.p(50.0),
+    Span::Ack.p(99.0),
+    Span::Ack.p(99.9),
+    Span::EndToEnd.p(50.0),
+    Span::EndToEnd.p(99.0),
+    BROKER_CPU,
 ];
 
 /// The points of one target; those of its front stand out.
 pub(crate) fn table(series: &Series<'_>) -> Element {
     let front = if series.view.run.advice.is_some() { Vec::new() } else { series.front() };
-    let names = std::iter::once(&*series.view.name).chain(COLUMNS.map(|it| it.0));
+    let names = std::iter::once(series.view.name.clone()).chain(COLUMNS.map(|it| it.to_string()));
     let head = element("tr").children(names.map(|it| element("th").with("scope", "col").text(it)));
     let row = |(number, point): (usize, &&TargetResult)| {
         let settings = point.point.as_ref().map(|it| it.settings.join(" ")).unwrap_or_default();
@@ -178,21 +182,23 @@ pub(crate) fn table(series: &Series<'_>) -> Element {
             .phase
             .map_or_else(|| settings.clone(), |it| format!("{settings} ({})", it.name()));
         let (class, note) = match &point.invalid_reason {
+            Some(reason) if point.behind.is_some() => ("void", format!("Fell behind: {reason}")),
             Some(reason) => ("void", format!("Invalid result: {reason}")),
             None if front.iter().any(|dot| dot.0 == number) => ("front", point.note.clone()),
             None => ("", point.note.clone()),
         };
         let name = element("th").with("scope", "row").text(format!("{number}. {settings}"));
-        let cells =
-            COLUMNS.map(|(_, of, format)| element("td").text(units::or_missing(of(point), format)));
-        let name = name.with("title", durability(point)).child(element("small").text(note));
+        let cells = COLUMNS.map(|it| element("td").text(it.text(point)));
+        let name = name
+            .children([point.guarantee().to_string(), note].map(|it| element("small").text(it)));
         element("tr").with("class", class).child(name).children(cells)
     };
-    let mut meanings: Vec<String> = series.points.iter().map(|it| durability(it)).collect();
-    meanings.dedup();
+    let guarantees = BTreeSet::from_iter(series.points.iter().map(|it| it.guarantee()));
+    let meanings =
+        guarantees.iter().rev().map(|it| element("div").text(format!("{it}: {}", it.meaning())));
     let table = element("table")
         .with("class", format!("points {}", series.view.tint))
-        .children((meanings.len() == 1).then(|| element("caption").text(&meanings[0])))
+        .child(element("caption").children(meanings))
         .child(element("thead").child(head))
         .child(element("tbody").children((1..).zip(&series.points).map(row)));
     element("div").with("class", "scroll").child(table)

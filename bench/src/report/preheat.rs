@@ -14,7 +14,8 @@ pub(crate) fn rows(run: &RunResult) -> Option<Vec<Vec<String>>> {
         let outcome = if it.settled { "settled" } else { "not settled" };
         vec![it.name.clone(), format!("{} s", it.duration_s), first, last, outcome.to_owned()]
     };
-    let titles = ["Preheated JVM", "Length", "CPU per record at first", "At the end", "Outcome"];
+    let titles =
+        ["Preheated JVM", "Length", "Broker CPU per record at first", "At the end", "Outcome"];
     let titles = std::iter::once(titles.map(str::to_owned).to_vec());
     (!run.preheats.is_empty()).then(|| titles.chain(run.preheats.iter().map(row)).collect())
 }

@@ -6,7 +6,7 @@ use super::{
     sweep::{self, LINGER},
 };
 use crate::{
-    advice::judge::{acks_of, cpu_us, is_tie, latency_us},
+    advice::judge::{Cpu, acks_of, is_tie, latency_us},
     result::TargetResult,
     spread::Spread,
     units,
@@ -63,6 +63,7 @@ impl<'r> Price<'r> {
 
     /// The figures of all levels. `acks=0` can be compared only end to end.
     pub(crate) fn table(&self) -> Option<Element> {
+        let cpu = Cpu::of_tuning(self.points.iter().copied());
         let row = |point: &&TargetResult| {
             let ack = |it: Spread| (acks_of(point) != "0").then_some(it.median);
             let tails = point.repetitions.iter().filter_map(|it| it.end_to_end_p99_us);
@@ -71,14 +72,13 @@ impl<'r> Price<'r> {
                 ack(latency_us(point)),
                 point.end_to_end_latency_us.as_ref().and_then(|it| it.p50),
                 Some(Spread::of(tails).median),
-                Some(cpu_us(point).median),
+                Some(cpu.of(point).median),
             ];
             let cells = figures.map(|it| units::or_missing(it, units::duration));
-            std::iter::once(format!("acks={}", acks_of(point))).chain(cells).collect()
+            std::iter::once(point.guarantee().to_string()).chain(cells).collect()
         };
-        let tail = format!("p{} ack", self.percentile);
-        let titles =
-            ["Level", "Median ack", &tail, "Median end-to-end", "p99 end-to-end", "CPU per record"];
+        let (tail, cpu) = (format!("ack p{}", self.percentile), cpu.to_string());
+        let titles = ["Guarantee", "ack p50", &tail, "end-to-end p50", "end-to-end p99", &cpu];
         let mut rows = vec![titles.map(str::to_owned).to_vec()];
         rows.extend(self.points.iter().map(row));
         (self.points.len() > 1).then(|| table(&rows))

@@ -13,23 +13,32 @@ use super::{
     stages,
     sweep::{self, Settings},
     target_view::{TINTS, TargetView},
+    versus,
 };
 use crate::{
-    advice::judge::{acks_of, is_end_to_end},
+    advice::judge::{Cpu, is_end_to_end},
+    conclusion::points::{Row, by_storage},
     result::{Advice, KNEE_RULE, Phase, RunResult},
+    scenario::{Design, Scenario},
     units,
 };
 
-const MAP_NOTE: &str = "Each cell has the latency and the CPU time per record. A stronger blue is \
-    slower, and the frame marks the best settings.";
 const BATCH_NOTE: &str = "Read back from the broker. A batch is sent when it is full or when \
     linger.ms has passed. If batches are far from full, a larger batch.size changes nothing.";
 const PARETO_NOTE: &str = "Lower and further right is better. Large dots, and bold rows in the \
-    tables, are the Pareto front: no other point of the same broker and acks has both higher \
-    throughput and lower latency. The numbers are those of the table.";
+    tables, are the Pareto front: no other point of the same broker and guarantee has both higher \
+    throughput and lower latency. With acks=0 the latency is end to end. The numbers are those of \
+    the table.";
 
 /// The most curves of a plot, which is the number of colours.
 const CURVES_MAX: usize = TINTS.len();
+
+fn map_note(cpu: Cpu) -> String {
+    format!(
+        "Each cell has the latency and the {cpu}. A stronger blue is slower, and the frame marks \
+         the best settings."
+    )
+}
 
 /// The page up to its tables.
 pub(crate) fn top(runs: &[&RunResult], all: &[Series<'_>]) -> Element {
@@ -42,7 +51,9 @@ pub(crate) fn top(runs: &[&RunResult], all: &[Series<'_>]) -> Element {
     let pareto = points::rates_differ(all)
         .then(|| section("Throughput against latency", PARETO_NOTE).child(points::pareto(all)));
     if !is_search {
-        return swept(main, all).children(pareto);
+        let main = main.children(runs.iter().filter_map(|it| versus::top(it, all)));
+        let equal = runs.iter().filter_map(|it| versus::equal_settings(it, all));
+        return swept(main.children(equal), all).children(pareto);
     }
     main.child(element("p").with("class", "load").text(KNEE_RULE)).children(pareto)
 }
@@ -60,21 +71,24 @@ fn exploration(main: Element, all: &[Series<'_>], advice: &Advice) -> Element {
     let cell = |it: &Winner<'_, '_>| {
         (it.series.view.name.clone(), effects::changed(&it.settings(), sweep::CODEC, codec))
     };
+    let cpu = Cpu::of_tuning(all.iter().flat_map(|it| it.points.iter().copied()));
     let maps = |figure| Maps {
         all,
         phase: Some(Phase::Screening),
         figure,
+        cpu,
         chosen: winners.iter().map(cell).collect(),
     };
     let note = format!(
-        "One short run for each cell, with compression.type={codec}. {MAP_NOTE} Orange misses the \
+        "One short run for each cell, with compression.type={codec}. {} Orange misses the \
          limit or the rate. A short run can miss a rare pause, such as a garbage collection, so \
-         the longer runs on the cards decide."
+         the longer runs on the cards decide.",
+        map_note(cpu)
     );
     let title = format!("p{} latency by batch.size and linger.ms", question.percentile);
     let measures = [
         Measure::latency(question.percentile, Some(Phase::Effect), limit),
-        Measure::cpu(Some(Phase::Effect)),
+        Measure::cpu(Some(Phase::Effect), cpu),
         Measure::throughput(Some(Phase::Maximum)),
     ];
     let views: Vec<_> = winners.iter().map(Winner::view).collect();
@@ -86,7 +100,7 @@ fn exploration(main: Element, all: &[Series<'_>], advice: &Advice) -> Element {
                 .draw(usize::MAX)
                 .map(|it| section(&title, &note).child(it)),
         )
-        .children(each_setting(all, &base, &measures))
+        .children(each_setting(EFFECTS, all, &base, &measures))
         .children(curves("The recommended settings by percentile", &views))
         .children(batches(&maps(Figure::Batches), &views))
         .children(where_it_went(&views))
@@ -95,37 +109,37 @@ fn exploration(main: Element, all: &[Series<'_>], advice: &Advice) -> Element {
 fn swept(main: Element, all: &[Series<'_>]) -> Element {
     let bests = sweep::bests(all);
     let Some(first) = bests.first() else { return main };
-    let (base, has_choices) = (sweep::settings(first.view.target), !first.choices.is_empty());
-    let safest = bests.iter().filter(|it| acks_of(it.view.target) == acks_of(first.view.target));
-    let chosen = |it: &sweep::Best<'_>| {
-        let series = all.iter().find(|series| {
-            series.points.iter().any(|point| std::ptr::eq(*point, it.view.target))
-        })?;
-        Some((series.view.name.clone(), sweep::settings(it.view.target)))
-    };
-    let maps = |figure| Maps {
-        all,
-        phase: None,
-        figure,
-        chosen: bests.iter().filter_map(chosen).collect(),
-    };
+    let load = Scenario::parse("", &first.view.run.manifest.scenario_toml).unwrap_or_default();
+    let is_star = load.design == Design::Star;
+    let cpu = Cpu::of_sweep(all.iter().flat_map(|it| it.points.iter().copied()));
+    let chosen = |it: &sweep::Best<'_>| (it.side.clone(), sweep::settings(it.view.target));
+    let maps =
+        |figure| Maps { all, phase: None, figure, cpu, chosen: bests.iter().map(chosen).collect() };
     let (figure, measure, title, note) = match first.seeks_rate {
         true => (
             Figure::Throughput,
             Measure::throughput(None),
             "Throughput",
-            "A stronger blue is faster, and the frame marks the best settings.",
+            format!("Each cell has the rate and the {cpu}. The frame marks the best settings."),
         ),
         false => {
-            (Figure::Latency(None), Measure::latency(99.0, None, None), "p99 latency", MAP_NOTE)
+            let measure = Measure::latency(99.0, None, None);
+            (Figure::Latency(None), measure, "p99 latency", map_note(cpu))
         }
     };
+    // A star has only a cross of each map, and all neighbours only of its first point.
+    let map = maps(figure).draw(usize::MAX).filter(|_| !is_star);
+    let rows = if is_star { Row::of_points(first.view.run) } else { Row::of_bests(first.view.run) };
+    let measures = [measure, Measure::cpu(None, cpu)];
+    let effects = by_storage(rows).into_iter().filter_map(|rows| {
+        let title = format!("{EFFECTS} with {}", rows[0].storage().0.join(" or "));
+        each_setting(&title, all, &sweep::settings(rows[0].first()), &measures)
+    });
     let every = all.iter().flat_map(|series| {
         series.points.iter().map(|it| {
-            series.view_of(
-                if all.len() > 1 { it.name.clone() } else { sweep::text(&sweep::settings(it)) },
-                it,
-            )
+            let name =
+                if all.len() > 1 { it.name.clone() } else { sweep::text(&sweep::settings(it)) };
+            series.view_of(format!("{name} ({})", it.guarantee().storage()), it)
         })
     });
     let mut views: Vec<_> = every.collect();
@@ -136,38 +150,29 @@ fn swept(main: Element, all: &[Series<'_>]) -> Element {
             "The best points by percentile",
         );
     }
-    main.children(safest.filter(|_| has_choices).take(3).map(best_claim))
-        .child(table(&sweep::best_rows(&bests)))
-        .child(element("p").with("class", "soft method").text(TIE_NOTE))
+    let best = table(&sweep::best_rows(&bests));
+    main.child(section("The best settings for each guarantee", TIE_NOTE).child(best))
         .children(
-            maps(figure)
-                .draw(usize::MAX)
-                .map(|it| section(&format!("{title} by batch.size and linger.ms"), note).child(it)),
+            map.map(|it| section(&format!("{title} by batch.size and linger.ms"), &note).child(it)),
         )
-        .children(each_setting(all, &base, &[measure, Measure::cpu(None)]))
+        .children(effects)
         .children(curves(subject, &views))
-        .children(batches(&maps(Figure::Batches), &views))
+        .children(batches(&maps(Figure::Batches), &views).filter(|_| !is_star))
         .children(where_it_went(&views))
 }
 
-fn best_claim(best: &sweep::Best<'_>) -> Element {
-    let ties = if best.ties.is_empty() {
-        String::new()
-    } else {
-        format!(", in a tie with {} more", best.ties.len())
-    };
-    let choices = element("b").with("class", best.view.tint).text(sweep::text(&best.choices));
-    let claim = element("p")
-        .with("class", "claim")
-        .text(format!("For {}, the best settings are ", best.view.name));
-    claim.child(choices).text(format!(": {}{ties}.", best.figure()))
-}
+const EFFECTS: &str = "What each setting does";
 
-const TIE_NOTE: &str = "Points tie if their repetitions overlap or their medians are within 5 %. \
-    With fewer than three repetitions, a larger difference may still be noise. With acks=0 a point \
-    is judged end to end, because nothing is acknowledged.";
+const TIE_NOTE: &str = "Points tie if their repetitions overlap or their medians are within 5 %, \
+    and the lower p50 then decides. With fewer than three repetitions, a larger difference may \
+    still be noise. With acks=0 a point is judged end to end, because nothing is acknowledged.";
 
-fn each_setting(all: &[Series<'_>], base: &Settings, measures: &[Measure]) -> Option<Element> {
+fn each_setting(
+    title: &str,
+    all: &[Series<'_>],
+    base: &Settings,
+    measures: &[Measure],
+) -> Option<Element> {
     let rows = effects::rows(all, base, measures);
     let note = format!(
         "One setting changes, and the others stay at {}. A dot is the median, and its bar spans \
@@ -175,8 +180,7 @@ fn each_setting(all: &[Series<'_>], base: &Settings, measures: &[Measure]) -> Op
          invalid or has other settings. A dashed line is a limit.",
         sweep::text(base)
     );
-    (!rows.is_empty() && !base.is_empty())
-        .then(|| section("What each setting does", &note).children(rows))
+    (!rows.is_empty() && !base.is_empty()).then(|| section(title, &note).children(rows))
 }
 
 fn curves<'r>(title: &str, views: &[TargetView<'r>]) -> Option<Element> {

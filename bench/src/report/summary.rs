@@ -4,12 +4,13 @@ use millrace_base::text::escape_controls;
 
 use super::{
     advice, application, backlog, events, faults, floor, points::Series, shown::shown,
-    target_view::TargetView,
+    target_view::TargetView, versus::Table,
 };
 use crate::{
     conclusion::{Conclusion, Weight},
     figure::{BROKER_CPU, COMMIT_RATE, MISHAPS, RATE, Span, Statistic},
     result::{KNEE_RULE, Latency, RunResult},
+    scenario::Scenario,
     units,
 };
 
@@ -23,7 +24,14 @@ pub fn render_summary(run: &RunResult) -> String {
         lines.extend(advised(run));
     } else {
         lines[0].insert_str(0, &format!("{}: ", run.scenario));
-        lines.extend(figure_lines(run));
+        let tables = Table::of_bests(run);
+        // The many short loads of `bench fair` would push its answer off the screen.
+        let is_bounded =
+            Scenario::parse("", &run.manifest.scenario_toml).is_ok_and(|it| it.is_bounded());
+        if tables.is_empty() || !is_bounded {
+            lines.extend(figure_lines(run));
+        }
+        lines.extend(tables.iter().flat_map(Table::lines));
     }
     // It may end up in files that know no other spaces than plain ones.
     let plain = |line: &String| escape_controls(line).replace('\u{a0}', " ");

@@ -1,46 +1,18 @@
 //! The points of a sweep or an exploration by their settings, and the best points of a sweep.
 
 use super::{points::Series, target_view::TargetView};
+pub(crate) use crate::conclusion::points::{
+    ACKS, BATCH, LINGER, RATE, Settings, parsed, settings, text, value, without,
+};
 use crate::{
-    advice::judge::{acks_of, is_end_to_end, is_tie, latency_us, records_per_s, settings_of},
+    advice::judge::is_end_to_end,
+    conclusion::points::{Entry, Percentile, Row, choices, unlabelled},
     quantity,
-    result::{Phase, RunResult, TargetResult},
-    scenario::{Mode, Scenario, setting_name},
+    result::{Phase, TargetResult},
     units,
 };
 
-pub(crate) const ACKS: &str = "acks";
-pub(crate) const BATCH: &str = "batch.size";
-pub(crate) const LINGER: &str = "linger.ms";
 pub(crate) const CODEC: &str = "compression.type";
-
-/// Points compete only with those that have the same values of these settings.
-const CONDITIONS: [&str; 4] = [ACKS, "rate", "record_size_bytes", "mode"];
-
-/// Names and values. Each name has one spelling, whatever the user typed.
-pub(crate) type Settings = Vec<(String, String)>;
-
-pub(crate) fn parsed(settings: &[String]) -> Settings {
-    let pairs = settings.iter().filter_map(|it| it.split_once('='));
-    pairs.map(|(name, value)| (setting_name(name), value.to_owned())).collect()
-}
-
-pub(crate) fn settings(point: &TargetResult) -> Settings {
-    parsed(settings_of(point))
-}
-
-pub(crate) fn value<'s>(settings: &'s [(String, String)], name: &str) -> Option<&'s str> {
-    settings.iter().find(|it| it.0 == name).map(|it| it.1.as_str())
-}
-
-/// `settings` without those that have these `names`.
-pub(crate) fn without(settings: &[(String, String)], names: &[&str]) -> Settings {
-    settings.iter().filter(|it| !names.contains(&it.0.as_str())).cloned().collect()
-}
-
-pub(crate) fn text(settings: &[(String, String)]) -> String {
-    settings.iter().map(|(name, value)| format!("{name}={value}")).collect::<Vec<_>>().join(", ")
-}
 
 /// A value as an axis shows it.
 pub(crate) fn shown(name: &str, value: &str) -> String {
@@ -97,64 +69,45 @@ impl<'r> Series<'r> {
     }
 }
 
-/// Whether `point` ran at its maximum or its sustainable rate, so that its rate is the result.
-pub(crate) fn seeks_rate(run: &RunResult, point: &TargetResult) -> bool {
-    let scenario = Scenario::parse("", &run.manifest.scenario_toml).ok();
-    scenario.and_then(|it| it.at(settings_of(point)).ok()).is_some_and(|it| it.mode != Mode::Paced)
-}
-
-/// The best point of a sweep under one set of conditions.
+/// The best point of a broker or cluster under one set of conditions.
 pub(crate) struct Best<'r> {
     /// The point, named by its target and its conditions.
     pub(crate) view: TargetView<'r>,
-    /// The settings that it won with.
-    pub(crate) choices: Settings,
-    /// The settings of the points that cannot be told from it.
-    pub(crate) ties: Vec<Settings>,
+    /// The name of its series.
+    pub(crate) side: String,
+    ties: Vec<&'r TargetResult>,
     pub(crate) seeks_rate: bool,
 }
 
 impl Best<'_> {
     /// The figure by which it won.
-    pub(crate) fn figure(&self) -> String {
+    fn figure(&self) -> String {
         let point = self.view.target;
         if self.seeks_rate {
             return format!("{} records/s", units::whole(point.throughput_records_per_s));
         }
-        format!("p99 {} {}", latency_name(point), units::duration(latency_us(point).median))
+        let [p50, p99] = Percentile::BOTH.map(|it| units::duration(it.of(point).median));
+        format!("{} p50 {p50}, p99 {p99}", latency_name(point))
     }
 }
 
-/// The best valid point of each target and each set of conditions, with the safest `acks` first.
+/// The best valid point of each target and each set of conditions, the safest guarantee first.
 pub(crate) fn bests<'r>(all: &[Series<'r>]) -> Vec<Best<'r>> {
-    let conditions = |point: &TargetResult| -> Settings {
-        settings(point).into_iter().filter(|it| CONDITIONS.contains(&it.0.as_str())).collect()
+    let best = |entry: Entry<'r>, seeks_rate| {
+        let Entry { point, ties, counts } = entry;
+        let has_it = |it: &&Series<'r>| it.points.iter().any(|it| std::ptr::eq(*it, point));
+        let series = all.iter().find(has_it).filter(|_| counts)?;
+        let side = series.view.name.clone();
+        let name = format!("{side} with {}, {}", point.guarantee(), text(&unlabelled(point)));
+        let view = series.view_of(name.trim_end_matches(", ").to_owned(), point);
+        Some(Best { view, side, ties, seeks_rate })
     };
     let mut bests = Vec::new();
-    for series in all {
-        let mut rest: Vec<_> = series.points.iter().copied().filter(|it| it.valid).collect();
-        while let Some(&first) = rest.first() {
-            let own = conditions(first);
-            let mut group: Vec<_> = rest.extract_if(.., |it| conditions(it) == own).collect();
-            let seeks_rate = seeks_rate(series.view.run, first);
-            let figure = if seeks_rate { records_per_s } else { latency_us };
-            let sign = if seeks_rate { -1.0 } else { 1.0 };
-            group.retain(|it| figure(it).median.is_finite());
-            group.sort_by(|one, other| {
-                (sign * figure(one).median).total_cmp(&(sign * figure(other).median))
-            });
-            let Some((best, others)) = group.split_first() else { continue };
-            let tied = others.iter().filter(|it| is_tie(figure(it), figure(best)));
-            let name = [series.view.name.clone(), text(&own)].join(" ").trim_end().to_owned();
-            bests.push(Best {
-                view: series.view_of(name, best),
-                choices: without(&settings(best), &CONDITIONS),
-                ties: tied.map(|it| without(&settings(it), &CONDITIONS)).collect(),
-                seeks_rate,
-            });
+    for own in all.chunk_by(|one, next| std::ptr::eq(one.view.run, next.view.run)) {
+        for Row { entries, seeks_rate } in Row::of_bests(own[0].view.run) {
+            bests.extend(entries.into_iter().filter_map(|it| best(it, seeks_rate)));
         }
     }
-    bests.sort_by(|one, other| acks_of(other.view.target).cmp(acks_of(one.view.target)));
     bests
 }
 
@@ -163,13 +116,13 @@ pub(crate) fn best_rows(bests: &[Best<'_>]) -> Vec<Vec<String>> {
     let row = |best: &Best<'_>| {
         let ties = match &best.ties[..] {
             [] => "none".to_owned(),
-            [one] => text(one),
+            [one] => text(&choices(one)),
             several => format!("{} other points", several.len()),
         };
-        let choices = Some(text(&best.choices)).filter(|it| !it.is_empty());
+        let chosen = Some(text(&choices(best.view.target))).filter(|it| !it.is_empty());
         vec![
             best.view.name.clone(),
-            choices.unwrap_or_else(|| units::MISSING.to_owned()),
+            chosen.unwrap_or_else(|| units::MISSING.to_owned()),
             best.figure(),
             ties,
         ]

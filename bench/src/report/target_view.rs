@@ -48,7 +48,9 @@ impl<'r> TargetView<'r> {
 
     /// Its name, with a warning where its figures do not count: a drawing may be copied alone.
     pub(crate) fn label(&self) -> String {
-        if self.invalid().is_some() {
+        if self.target.behind.is_some() {
+            format!("{} (fell behind)", self.name)
+        } else if self.invalid().is_some() {
             format!("{} (invalid)", self.name)
         } else {
             self.name.clone()
@@ -76,15 +78,6 @@ impl<'r> TargetView<'r> {
     /// Its name in lines of at most `letters`.
     pub(crate) fn name_lines(&self, letters: usize) -> Vec<String> {
         wrapped(&self.name, letters)
-    }
-}
-
-/// What an acknowledgement of `target` meant, without the number that stands for "never".
-pub(crate) fn durability(target: &TargetResult) -> String {
-    let never = format!("flush.messages={}", i64::MAX);
-    match target.durability.split_once(&never) {
-        Some((acks, _)) => format!("{acks}not flushed"),
-        None => target.durability.clone(),
     }
 }
 

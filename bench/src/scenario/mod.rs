@@ -58,7 +58,7 @@ pub(crate) use describe::effective_settings;
 pub use fault::Fault;
 pub(crate) use fault::{Action, NodeChoice};
 pub use fields::Scenario;
-pub(crate) use fields::setting_name;
+pub(crate) use fields::{is_guarantee_setting, setting_name};
 pub use inputs::{Inputs, Tuning};
 pub use library::names;
 pub(crate) use limit::{Latencies, Limit};

@@ -9,6 +9,7 @@ mod bench_conclusions;
 mod bench_events;
 mod bench_faults;
 mod bench_files;
+mod bench_guarantees;
 mod bench_hosts;
 mod bench_loads;
 mod bench_run;

@@ -17,7 +17,7 @@ const NOT_COMPARABLE: u8 = 2;
 /// Compare two runs of a scenario, and fail if the later run regressed
 ///
 /// Exit code 0 means no regression, 1 means a regression, and 2 means that the runs cannot be
-/// compared.
+/// compared, for example because their guarantees differ.
 ///
 /// A change counts only if it exceeds both the threshold and the variation between repetitions.
 /// Measuring that variation needs at least 3 repetitions in each run.
@@ -43,6 +43,11 @@ impl Compare {
         let mut output = Output::new();
         output.bytes(comparison.to_string().as_bytes())?;
         output.flush()?;
+        if comparison.has_unequal_guarantees() {
+            let reason = "cannot compare the runs: their guarantees differ; give both the same \
+                          --acks, --durability and --replication-factor";
+            return Err(Failure::Coded(reason.to_owned(), NOT_COMPARABLE));
+        }
         let worse: Vec<String> = comparison
             .worse()
             .map(|it| format!("{} {} {}", escape_controls(&it.target), it.figure, it.percent()))

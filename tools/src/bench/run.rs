@@ -13,7 +13,7 @@ use std::{
     os::unix::process::CommandExt,
     path::{Path, PathBuf},
     process::Command,
-    time::Duration,
+    time::{Duration, Instant},
 };
 
 use application::Endpoints;
@@ -147,7 +147,7 @@ struct Setup {
     has_default_name: bool,
     /// After this time, a sweep in rounds begins no load.
     #[arg(skip)]
-    time_limit: Option<Duration>,
+    deadline: Option<Instant>,
     /// Process ID of a local broker, to measure its CPU time and memory [default: the process that
     /// listens on the broker's port]
     #[arg(long, value_name = "PID", conflicts_with = "targets")]
@@ -474,7 +474,7 @@ impl Setup {
         let runner = Runner::new(&self.lineup, &self.secret.read()?, &targets, &on_progress)?;
         let runner = runner.with_fsync_floor(floor).with_samples(samples).with_cleaner(cleaner()?);
         let runner = runner.with_live_figures(live).with_hosts(&hosts).with_campaign(campaign);
-        let found = purpose.pursue(runner.with_time_limit(self.time_limit), scenario);
+        let found = purpose.pursue(runner.with_deadline(self.deadline), scenario);
         if let Err(error) = targets.iter().try_for_each(|it| it.save_logs(&self.out)) {
             notice!("millrace: cannot save the brokers' logs: {error}");
         }

@@ -10,7 +10,11 @@ mod search;
 mod sustain;
 pub(super) mod tune;
 
-use std::{fmt, sync::Arc, time::Duration};
+use std::{
+    fmt,
+    sync::Arc,
+    time::{Duration, Instant},
+};
 
 use millrace_client::error::Result;
 
@@ -98,7 +102,7 @@ pub struct Runner<'r> {
     planned: Option<Duration>,
     /// What the plan allows for each load beyond its length.
     overhead: Duration,
-    time_limit: Option<Duration>,
+    deadline: Option<Instant>,
     disks: Disks,
     preheats: Vec<Preheat>,
     floor: Option<FloorWriter>,
@@ -141,7 +145,7 @@ impl<'r> Runner<'r> {
             on_progress,
             planned: None,
             overhead: Duration::ZERO,
-            time_limit: None,
+            deadline: None,
             disks,
             preheats: Vec::new(),
             floor: None,

@@ -65,10 +65,10 @@ pub fn plan_rounds(scenario: &Scenario) -> Result<(usize, Duration)> {
 }
 
 impl Runner<'_> {
-    /// Lets a sweep in rounds begin no load after `limit`, which includes its preheating.
+    /// Lets a sweep in rounds begin no load but its first after `deadline`.
     #[must_use]
-    pub fn with_time_limit(self, time_limit: Option<Duration>) -> Self {
-        Self { time_limit, ..self }
+    pub fn with_deadline(self, deadline: Option<Instant>) -> Self {
+        Self { deadline, ..self }
     }
 
     /// As [`Runner::execute`].
@@ -77,7 +77,7 @@ impl Runner<'_> {
         scenario: &Scenario,
         points: &[Point],
     ) -> Result<Recorded> {
-        let (began, targets) = (Instant::now(), self.targets);
+        let targets = self.targets;
         let turns = turns(points, targets.len(), self.floor.is_some());
         let mut found = self.begin(scenario, Some(length(points, &turns)))?;
         self.overhead = OVERHEAD;
@@ -85,7 +85,7 @@ impl Runner<'_> {
         let mut loads = Vec::from_iter(points.iter().map(|_| empty()));
         for (done, turn) in turns.iter().enumerate() {
             let (settings, load) = &points[turn.point];
-            let is_late = self.time_limit.is_some_and(|it| began.elapsed() >= it);
+            let is_late = done > 0 && self.deadline.is_some_and(|it| Instant::now() >= it);
             let outcome = match is_late {
                 true => Err(ClientError::invalid("--time-limit was reached")),
                 false => self.take_turn(load, turn.target, &mut loads[turn.point]),

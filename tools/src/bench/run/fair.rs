@@ -1,6 +1,6 @@
 //! `millrace bench fair`: the sweep `fair` on Millrace and Kafka, or on the user's clusters.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use clap::Args;
 use millrace_bench::{quantity, run::plan_rounds, scenario::Scenario};
@@ -11,8 +11,8 @@ use crate::failure::{Failure, Outcome};
 
 const SCENARIO: &str = "fair";
 
-/// The last load starts so soon that the brokers' startup and the report fit into 15 minutes.
-const DEFAULT_LIMIT_S: u64 = 14 * 60;
+/// The last load starts so soon that it and the report fit into 15 minutes.
+const DEFAULT_LIMIT_S: u64 = 14 * 60 + 30;
 
 /// The targets, and what changes the built-in sweep.
 #[derive(Debug, Args)]
@@ -26,7 +26,7 @@ const DEFAULT_LIMIT_S: u64 = 14 * 60;
 )]
 pub(crate) struct Fair {
     /// Begin no load after this time, such as 30m, and report the repetitions so far; 0 sets no
-    /// limit [default: 14m for up to two targets, unless a flag changes the load]
+    /// limit [default: 14m30s for up to two targets, unless a flag changes the load]
     #[arg(long, value_name = "SECONDS", value_parser = quantity::seconds)]
     time_limit: Option<u64>,
     #[command(flatten)]
@@ -64,7 +64,8 @@ impl Fair {
                  faults or a consumer delay",
             ));
         }
-        run.setup.time_limit = limit_s.map(Duration::from_secs);
+        run.setup.deadline =
+            limit_s.and_then(|it| Instant::now().checked_add(Duration::from_secs(it)));
         run.setup.measure(&scenario, Purpose::Measure, notices)
     }
 }
