@@ -144,6 +144,4 @@ fn mishaps(run: &RunResult) -> String {
 }
 
 #[cfg(test)]
-mod sweep_tests;
-#[cfg(test)]
 mod tests;

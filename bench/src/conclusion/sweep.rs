@@ -112,3 +112,6 @@ fn exceptions(duel: &Duel<'_, '_>, further: &[Row<'_>]) -> String {
         .map(|(finding, places)| format!(". With {}, {finding}", places.join(" or ")))
         .collect()
 }
+
+#[cfg(test)]
+mod tests;

@@ -156,8 +156,8 @@ struct Setup {
     #[arg(long, value_name = "FILE")]
     broker_binary: Option<PathBuf>,
     /// Also measure a bare writer that fsyncs the same bytes on the same schedule, in this
-    /// directory on the broker's disk; the report shows its latency as the floor; in a sweep, of the
-    /// first point
+    /// directory on the broker's disk; the report shows its latency as the floor; in a sweep, of
+    /// the first point
     #[arg(long, value_name = "DIR", conflicts_with = "workers")]
     fsync_floor: Option<PathBuf>,
     /// Whether the brokers that are started and the clients get separate CPUs

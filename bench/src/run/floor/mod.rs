@@ -90,7 +90,8 @@ struct Turn {
 }
 
 impl FloorWriter {
-    /// Writes the file for the first point of `scenario` in `directory`, which is created if it is missing.
+    /// Writes the file for the first point of `scenario` in `directory`, which is created if it is
+    /// missing.
     ///
     /// # Errors
     /// If the scenario has no single schedule, or the file cannot be written.

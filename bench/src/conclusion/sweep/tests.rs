@@ -1,7 +1,7 @@
 //! The answers of sweeps, from figures that are made up.
 
-use super::{Conclusion, Weight};
 use crate::{
+    conclusion::{Conclusion, Weight},
     report::{render_html, render_markdown, render_summary},
     result::{Behind, Manifest, Repetition, RunResult, TargetResult},
     scenario::{Durability, Scenario},
