@@ -39,11 +39,12 @@ fn the_lag_grows_while_the_topic_has_no_leader() {
     cluster.node(1).set(registry::LISTENER, registry.address());
     cluster.start_all();
     cluster.wait_for_brokers();
-    cluster.create_topic("_schemas", &[&[2]], &[("cleanup.policy", "compact")]);
+    cluster.create_topic("_schemas", &[&[2, 3, 1]], &[("cleanup.policy", "compact")]);
     registry.register("s", &record_of(&["a"]));
     let lag = || listener.value("millrace_registry_lag_seconds").expect("it is exported");
-    cluster.node(2).kill();
+    // The leader goes last, so that no quorum is left to elect node 1.
+    [3, 2].into_iter().for_each(|id| cluster.node(id).kill());
     eventually("the lag grows", || (lag() > 2.0).then_some(()));
-    cluster.node(2).start();
+    [2, 3].into_iter().for_each(|id| cluster.node(id).spawn());
     eventually("the lag ends", || (lag() < 1.5).then_some(()));
 }
