@@ -14,7 +14,7 @@ const REGISTER: &str = "POST /subjects/s/versions";
 #[test]
 fn a_schema_beyond_a_limit_is_refused_and_the_next_is_taken() {
     let (_broker, registry) = start();
-    let large = json!({"type": "string", "doc": "x".repeat(1_000_000)}).to_string();
+    let large = json!({"type": "string", "note": "x".repeat(1_000_000)}).to_string();
     registry.assert_refuses(REGISTER, &json!({"schema": large}), 42209, "1000000");
     let deep = r#"{"type":"array","items":"#.repeat(200) + "\"int\"" + &"}".repeat(200);
     registry.assert_refuses(REGISTER, &json!({"schema": deep}), 42201, "");
