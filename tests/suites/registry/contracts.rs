@@ -114,6 +114,49 @@ fn a_request_that_names_its_version_gets_only_that_one() {
         assert_eq!(response["metadata"]["properties"], json!({"confluent:version": "3"}));
     }
     assert_eq!(registry.done("POST /subjects/s", &record_of(&["a"]))["version"], 1);
+    let owned = registry.register("t", &with_properties(record_of(&["a"]), &json!({"k": "v"})));
+    assert_eq!([registry.register("t", &at(-1)), registry.register("t", &at(-1))], [owned + 1; 2]);
+}
+
+#[test]
+fn the_settings_for_validating_and_normalizing_reach_the_parsers() {
+    let (_broker, registry) = start();
+    let field = json!({"name": "a", "type": "int", "default": "none"});
+    let odd =
+        json!({"schema": json!({"type": "record", "name": "R", "fields": [field]}).to_string()});
+    registry.assert_refuses("POST /subjects/odd/versions", &odd, 42201, "default");
+    let tested = registry.done("POST /compatibility/subjects/odd/versions?verbose=true", &odd);
+    assert!(tested["messages"][0].as_str().is_some_and(|it| it.contains("default")), "{tested}");
+    registry.done("PUT /config/odd", &json!({"validateNewSchemas": false}));
+    registry.register("odd", &odd);
+
+    let unsorted = protobuf("enum E { A = 0; C = 2; B = 1; } message M { E e = 1; }");
+    let plain = registry.register("plain", &unsorted);
+    assert_eq!(registry.done("POST /subjects/plain?normalize=true", &unsorted)["id"], plain);
+    registry.done("PUT /contexts/.n/config", &json!({"normalize": true}));
+    registry.register(":.n:sorted", &unsorted);
+    let stored = registry.get("/subjects/:.n:sorted/versions/1")["schema"].to_string();
+    assert!(
+        stored.find("B = 1").is_some() && stored.find("B = 1") < stored.find("C = 2"),
+        "{stored}"
+    );
+}
+
+#[test]
+fn a_reference_stays_in_its_context_and_can_name_the_latest_version() {
+    let (_broker, registry) = start();
+    registry.register("part", &record_of(&["wrong"]));
+    registry.register(":.dr:part", &record_of(&["a"]));
+    registry.register(":.dr:part", &record_of(&["a", "b"]));
+    let references = json!([{"name": "R", "subject": "part", "version": -1}]);
+    let list = json!({"schema": r#"{"type":"array","items":"R"}"#, "references": references});
+    assert_eq!(registry.register(":.dr:list", &list), 3);
+    let shown =
+        registry.get("/contexts/.dr/schemas/ids/3?referenceFormat=qualified&format=resolved");
+    assert_eq!(shown["references"], json!([{"name": "R", "subject": ":.dr:part", "version": 2}]));
+    assert!(shown["schema"].as_str().is_some_and(|it| it.contains("\"b\"")), "{shown}");
+    registry.assert_refuses("DELETE /subjects/:.dr:part", NONE, 42206, ":.dr:list");
+    registry.done("DELETE /subjects/part", NONE);
 }
 
 #[test]

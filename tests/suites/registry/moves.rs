@@ -43,4 +43,5 @@ fn a_registry_of_karapace_is_served_unchanged_after_a_mirror() {
     mirror.succeeds(&["cut-over", "--yes"]);
     assert_serves_as_karapace(&registry);
     assert!(registry.register("new", &record_of(&["new"])) > 10_000);
+    assert!(registry.register(":.dr:new", &record_of(&["new"])) > 10_000, "it may have been lost");
 }

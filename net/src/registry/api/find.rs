@@ -39,8 +39,8 @@ impl Call<'_> {
         Document::resolve(self.store, subject, &Arc::new(pinned))
     }
 
-    /// The same without empty metadata or an empty rule set, unless they replace what would be
-    /// inherited. So a client that always sends them finds the schemas that have none.
+    /// The same for a search, without empty metadata or an empty rule set unless they replace what
+    /// would be inherited. So a client that always sends them finds the schemas that have none.
     pub(super) fn submitted(&self, subject: &str, schema: &Arc<Schema>) -> Result<Document, Error> {
         let document = self.resolved(subject, schema)?;
         if schema.contract().is_none() {

@@ -19,7 +19,11 @@ impl Call<'_> {
         let new = self.resolved(subject, &submission.schema)?;
         let schema = match self.store.registered(context_of(subject), id) {
             Some(taken) if self.is_same(&new, &taken.schema)? => taken.schema.clone(),
-            Some(_) => return Err(not_permitted(format!("ID {id} belongs to another schema."))),
+            Some(_) => {
+                return Err(not_permitted(format!(
+                    "ID {id} belongs to another schema, until that is deleted permanently."
+                )));
+            }
             None => {
                 let guid = submission.guid.as_deref().and_then(parse_guid);
                 Self::sized(new.schema.with_text(self.imported_text(&new)?).with_guid(guid))?
@@ -34,7 +38,8 @@ impl Call<'_> {
         };
         match self.store.versions(subject).get(&number) {
             Some(other) if other.id != id => Err(not_permitted(format!(
-                "Version {number} of subject '{subject}' exists, and has the ID {}.",
+                "Version {number} of subject '{subject}' has the ID {}, until it is deleted \
+                 permanently.",
                 other.id
             ))),
             Some(known) if !known.is_deleted => self.registered_as(subject, (number, known)),
@@ -55,7 +60,7 @@ impl Call<'_> {
     /// descriptor is printed.
     fn imported_text<'a>(&'a self, new: &'a Document) -> Result<&'a str, Stop> {
         let text = new.schema.text();
-        match new.schema.kind() == PROTOBUF && !text.contains('{') && !text.contains("syntax") {
+        match new.schema.kind() == PROTOBUF && !text.contains(['{', ';']) {
             true => Ok(&self.evidence.of(Task::Identify, new)?.text),
             false => Ok(text),
         }

@@ -14,6 +14,7 @@ use crate::{
         },
         jobs::{Document, Stop, Task, missing},
         record::Record,
+        request::Submission,
         schema::Schema,
         spelling::sketch,
         store::{Loss, Version, ids_record, target_of},
@@ -97,7 +98,10 @@ impl Call<'_> {
         }
         let is_number_inherited = merged.is_numbered() && !given.is_numbered();
         let wanted = if is_number_inherited { unnumbered() } else { merged.clone() };
-        self.find_version(subject, new, &wanted, meant())
+        let found = self.find_version(subject, new, &wanted, meant())?;
+        // With -1, a version that fits only through inheritance must have its number already.
+        let needs_number = version == Some(-1) && id.is_none() && merged != *given;
+        Ok(found.filter(|it| !needs_number || it.1.schema.contract().is_numbered()))
     }
 
     pub(super) fn check_new(&self, subject: &str) -> Result<(), Stop> {
@@ -136,12 +140,12 @@ impl Call<'_> {
                 .ok_or_else(|| missing(&place))?;
         }
         let number = self.next_version(subject)?;
-        let asked = self.request.submission()?.version;
+        let Submission { schema: sent, version: asked, .. } = self.request.submission()?;
         if asked.is_some_and(|it| it > 0 && it != number) {
             let message = format!("The next version of subject '{subject}' is {number}.");
             return Err(Error::new(INVALID_SCHEMA, message).into());
         }
-        let mut contract = self.merged(subject, new.schema.contract())?;
+        let mut contract = self.merged(subject, sent.contract())?;
         if asked.is_some() || contract.is_numbered() {
             contract = contract.numbered(Some(number));
         }
