@@ -274,3 +274,34 @@ fn invented_json_records_keep_the_constraints_of_their_schema() {
     let impossible = json_schema(&json!({"type": "string", "not": {"type": "string"}}));
     assert!(invented(&impossible).is_err_and(|it| it.contains("no valid record")));
 }
+
+#[test]
+fn rare_protobuf_keeps_its_identity_and_its_indexes_as_a_descriptor() {
+    let text = r#"syntax = "proto2";
+        message M {
+          optional group G = 2 { optional bytes b = 1 [default = abc]; }
+          map<int32, float> m = 1; extensions 9 [verification = UNVERIFIED];
+          message N { optional double d = 1 [default = 1e30]; }
+        }"#;
+    let source = Source::new("PROTOBUF", text);
+    let descriptor = Source::new("PROTOBUF", &source.formatted("serialized").expect("Base64"));
+    assert_eq!(canonical(&descriptor), canonical(&source));
+    let stored = Source::new("PROTOBUF", &descriptor.identify().expect("a schema").text);
+    let reader = Codec::for_reading(&stored).expect("a codec");
+    for (message, line, index) in [("G", r#"{"b":"YQ=="}"#, 0), ("N", r#"{"d":1.5}"#, 2)] {
+        let record = Codec::for_writing(&source, Some(message)).and_then(|it| it.encode(line));
+        let record = record.expect("a record");
+        assert_eq!(record[..3], [4, 0, 2 * index]);
+        assert_eq!(reader.decode(&record).expect("JSON"), line);
+    }
+    reader.decode(&[4, 0, 2]).expect_err("the entry of a map is no record");
+}
+
+#[test]
+fn a_protobuf_file_with_one_public_import_stands_for_that() {
+    let mut source = Source::new("PROTOBUF", "syntax = \"proto3\"; import public \"m.proto\";");
+    let imported = proto("message M { int32 a = 1; }");
+    source.import("m.proto", &imported.text);
+    assert_eq!(assert_round_trip(&source, r#"{"a":1}"#), b"\x00\x08\x01");
+    assert_reads(&source, &imported, "");
+}

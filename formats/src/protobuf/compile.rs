@@ -9,7 +9,8 @@ use prost_reflect::{
 
 use super::{
     indexes::{is_ambiguous, is_placeholder, order_as_java},
-    load::{Form, Loaded, Parsed, explain, load},
+    load::{Form, Loaded, Parsed, load},
+    parse::explain,
     relax::{has_similar_names, relax},
     tree::{candidates, change_scopes, imports_of, is_entry, messages_of, root_of, visit_scopes},
 };

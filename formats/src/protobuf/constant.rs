@@ -4,7 +4,10 @@ use std::{collections::BTreeMap, fmt, iter::Peekable};
 
 use prost_reflect::{DynamicMessage, Kind, Value};
 
-use super::relax::real_name;
+use super::{
+    parse::{is_string, tokens},
+    relax::real_name,
+};
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Constant {
@@ -58,33 +61,33 @@ impl Constant {
         fields.chain(extensions).map(|(name, kind, it)| (name, Self::all_of(&kind, it))).collect()
     }
 
-    /// Reads the fields of a message whose type is unknown. The parser has put a space between
-    /// each two of its tokens.
-    pub(super) fn parse(mut text: &str) -> Self {
-        let tokens = std::iter::from_fn(|| {
-            let (mut is_quoted, mut is_escaped) = (false, false);
-            let ends = |letter| {
-                is_quoted ^= letter == '"' && !is_escaped;
-                is_escaped = letter == '\\' && !is_escaped;
-                letter == ' ' && !is_quoted
-            };
-            let token;
-            (token, text) = text.split_once(ends).unwrap_or((text, ""));
-            Some(token).filter(|it| !it.is_empty())
-        });
-        Self::take_message(&mut tokens.filter(|it| !matches!(*it, "," | ";" | ":")).peekable())
+    /// Reads the fields of a message without its type. `resolve` gives an extension's full name.
+    pub(super) fn parse(text: &str, resolve: &dyn Fn(&str) -> String) -> Self {
+        Self::take_message(&mut tokens(text).map(|it| it.1).peekable(), resolve)
     }
 
-    fn take_message<'a>(tokens: &mut Peekable<impl Iterator<Item = &'a str>>) -> Self {
+    fn take_message<'a>(
+        tokens: &mut Peekable<impl Iterator<Item = &'a str>>,
+        resolve: &dyn Fn(&str) -> String,
+    ) -> Self {
+        let is_word = |it: &&str| !matches!(*it, "," | ";" | ":");
         let mut members = BTreeMap::<String, Vec<Self>>::new();
-        while let Some(first) = tokens.next().filter(|it| !matches!(*it, "}" | ">")) {
+        while let Some(first) = tokens.find(is_word).filter(|it| !matches!(*it, "}" | ">")) {
             let name = match first {
-                "[" => format!("[{}]", String::from_iter(tokens.take_while(|it| *it != "]"))),
+                "[" => {
+                    let name = String::from_iter(tokens.take_while(|it| *it != "]"));
+                    format!("[{}]", resolve(&name))
+                }
                 _ => first.to_owned(),
             };
+            tokens.next_if_eq(&":");
             let is_list = tokens.next_if_eq(&"[").is_some();
-            while let Some(first) = tokens.next().filter(|it| *it != "]") {
-                members.entry(name.clone()).or_default().push(Self::take_value(first, tokens));
+            while let Some(first) = tokens.find(is_word).filter(|it| *it != "]") {
+                let value = match first {
+                    "{" | "<" => Self::take_message(tokens, resolve),
+                    _ => Self::take_scalar(first, tokens),
+                };
+                members.entry(name.clone()).or_default().push(value);
                 if !is_list {
                     break;
                 }
@@ -93,13 +96,17 @@ impl Constant {
         Self::Message(members)
     }
 
-    fn take_value<'a>(first: &str, tokens: &mut Peekable<impl Iterator<Item = &'a str>>) -> Self {
-        let mut text = match first {
-            "{" | "<" => return Self::take_message(tokens),
-            "-" => format!("-{}", tokens.next().unwrap_or_default()),
-            _ => first.to_owned(),
-        };
-        if text.ends_with(".0") && text.len() < PLAIN_DIGITS_MAX {
+    /// The parser has put each string between double quotes, and a space after a minus.
+    fn take_scalar<'a>(first: &str, tokens: &mut Peekable<impl Iterator<Item = &'a str>>) -> Self {
+        let mut text = first.to_owned();
+        if first == "-" {
+            text.extend(tokens.next());
+        }
+        while let Some(more) = tokens.next_if(|it| is_string(first) && is_string(it)) {
+            text.pop();
+            text += &more[1..];
+        }
+        if text.ends_with(".0") && text.len() < PLAIN_DIGITS_MAX && text != "-0.0" {
             text.truncate(text.len() - 2);
         }
         Self::Scalar(text)

@@ -4,31 +4,21 @@ use std::collections::{HashMap, HashSet};
 
 use base64::{Engine, prelude::BASE64_STANDARD};
 use prost_reflect::{prost::Message, prost_types::FileDescriptorProto};
-use protox::file::{File, FileResolver, GoogleFileResolver};
+use protox::file::{FileResolver, GoogleFileResolver};
 
 use super::{
     indexes::is_from_java,
+    parse::{DEPTH_MAX, NO_EDITIONS, OWN_NAME, parse_text, too_deep},
     tree::{is_entry, messages_of},
 };
 use crate::{Result, Source, without_mark};
-
-/// The name of the schema's own file, as in Confluent's registry.
-const OWN_NAME: &str = "default";
 
 pub(super) const DESCRIPTOR_FILE: &str = "google/protobuf/descriptor.proto";
 
 /// The file with Confluent's options, and the number that each of them has.
 const META: (&str, i32) = ("confluent/meta.proto", 1088);
 
-/// The deepest nesting of messages that the parser takes. A descriptor must be valid as text too.
-const DEPTH_MAX: usize = 31;
-
-/// The deepest nesting of any brackets, which the parser follows on its stack.
-const BRACKETS_MAX: usize = DEPTH_MAX + 16;
-
 const BUNDLED: &str = include_str!("bundled.txt");
-
-const NO_EDITIONS: &str = "Protobuf editions are not supported; use proto2 or proto3";
 
 /// How a file was written, which decides what its message indexes mean.
 pub(super) enum Form {
@@ -121,8 +111,7 @@ fn parse(name: &str, text: &str) -> Result<Parsed> {
     let text = without_mark(text);
     // No schema's text is valid Base64.
     let Some(bytes) = BASE64_STANDARD.decode(text.trim()).ok().filter(|it| !it.is_empty()) else {
-        check_text(text)?;
-        let file = File::from_source(name, text).map_err(|error| explain(&error))?.into();
+        let file = parse_text(name, text)?;
         return Ok(Parsed {
             file,
             form: if is_from_java(text) { Form::JavaText } else { Form::Text },
@@ -141,50 +130,4 @@ fn parse(name: &str, text: &str) -> Result<Parsed> {
     file.name = Some(name.to_owned());
     file.source_code_info = None;
     Ok(Parsed { file, form: Form::Descriptor(bytes) })
-}
-
-fn too_deep() -> String {
-    format!("messages or options nest deeper than {DEPTH_MAX} levels")
-}
-
-/// Only the debug form of the libraries' errors has their line and column.
-pub(super) fn explain(error: &dyn std::error::Error) -> String {
-    let (plain, placed) = (error.to_string(), format!("{error:?}"));
-    let text = if placed.ends_with(&plain) { placed } else { plain };
-    match text.strip_prefix(OWN_NAME).and_then(|it| it.strip_prefix(':')) {
-        Some(rest) => rest.strip_prefix(' ').map_or_else(|| format!("line {rest}"), str::to_owned),
-        None => text,
-    }
-}
-
-/// Refuses editions, and nesting that would overflow the parser's stack.
-fn check_text(mut rest: &str) -> Result<()> {
-    let (mut depth, mut is_first) = (0_usize, true);
-    while let Some(first) = rest.chars().next() {
-        let after = |end: &str| rest[2..].split_once(end).map_or("", |it| it.1);
-        rest = match first {
-            '/' if rest.starts_with("//") => after("\n"),
-            '/' if rest.starts_with("/*") => after("*/"),
-            '"' | '\'' => {
-                let mut is_escaped = false;
-                let ends = |letter: char| {
-                    let ends = letter == '\n' || letter == first && !is_escaped;
-                    is_escaped = letter == '\\' && !is_escaped;
-                    ends
-                };
-                rest[1..].split_once(ends).map_or("", |it| it.1)
-            }
-            _ if is_first && rest.starts_with("edition") => return Err(NO_EDITIONS.to_owned()),
-            _ => {
-                is_first &= first.is_whitespace();
-                depth += usize::from(matches!(first, '{' | '[' | '<'));
-                depth = depth.saturating_sub(matches!(first, '}' | ']' | '>').into());
-                &rest[first.len_utf8()..]
-            }
-        };
-        if depth > BRACKETS_MAX {
-            return Err(too_deep());
-        }
-    }
-    Ok(())
 }

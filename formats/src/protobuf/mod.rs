@@ -10,6 +10,7 @@ mod indexes;
 mod invent;
 mod load;
 mod options;
+mod parse;
 mod printer;
 mod relax;
 mod tree;

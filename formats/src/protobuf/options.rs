@@ -12,6 +12,7 @@ use super::{
     compile::Compiled,
     constant::{Constant, number, quoted},
     load::{DESCRIPTOR_FILE, Form},
+    parse::LIST,
     tree::{candidates, root_of},
 };
 use crate::Result;
@@ -119,46 +120,45 @@ fn walk(
 }
 
 fn interpret(pool: &DescriptorPool, scope: &str, mut declared: DynamicMessage) -> Element {
+    let resolve = |name: &str| {
+        let mut names = candidates(scope, name).into_iter();
+        let found = names.find(|it| pool.get_extension_by_name(&it[1..]).is_some());
+        found.as_deref().map_or(name, |it| &it[1..]).to_owned()
+    };
     let written = declared.take_field_by_name("uninterpreted_option");
     let written = written.iter().filter_map(Value::as_list).flatten();
     let mut others = Vec::new();
     for option in written.filter_map(|it| it.as_message()?.transcode_to().ok()) {
-        let text = as_text(pool, scope, &option);
-        let parsed =
-            text.and_then(|it| DynamicMessage::parse_text_format(declared.descriptor(), &it).ok());
-        if parsed.is_none_or(|it| declared.merge(&it.encode_to_vec()[..]).is_err()) {
-            others.push(as_written(&option));
+        let values = values_of(&option, &resolve);
+        let path = |open: char, close: char| {
+            Vec::from_iter(option.name.iter().map(|it| match it.is_extension {
+                true => format!("{open}{}{close}", resolve(&it.name_part)),
+                false => it.name_part.clone(),
+            }))
+        };
+        for value in values {
+            // That is the option in Protobuf's text format.
+            let ends = "}".repeat(option.name.len().saturating_sub(1));
+            let text = format!("{}: {value} {ends}", path('[', ']').join(" { "));
+            let parsed = DynamicMessage::parse_text_format(declared.descriptor(), &text);
+            if !parsed.is_ok_and(|it| declared.merge(&it.encode_to_vec()[..]).is_ok()) {
+                others.push((path('(', ')').join("."), value));
+            }
         }
     }
     Element { declared, others }
 }
 
-/// The option in Protobuf's text format, unless it names an unknown extension.
-fn as_text(pool: &DescriptorPool, scope: &str, option: &UninterpretedOption) -> Option<String> {
-    let mut text = match &option.aggregate_value {
-        Some(fields) => format!("{{ {fields} }}"),
-        None => scalar(option),
+fn values_of(option: &UninterpretedOption, resolve: &dyn Fn(&str) -> String) -> Vec<Constant> {
+    let Some(fields) = &option.aggregate_value else {
+        return vec![Constant::Scalar(scalar(option))];
     };
-    for (at, part) in option.name.iter().enumerate().rev() {
-        let name = if part.is_extension {
-            let mut names = candidates(scope, &part.name_part).into_iter();
-            format!("[{}]", &names.find(|it| pool.get_extension_by_name(&it[1..]).is_some())?[1..])
-        } else {
-            part.name_part.clone()
-        };
-        text = if at == 0 { format!("{name}: {text}") } else { format!("{{ {name}: {text} }}") };
+    match Constant::parse(fields, resolve) {
+        Constant::Message(lists) if fields.starts_with(LIST) => {
+            lists.into_values().flatten().collect()
+        }
+        message => vec![message],
     }
-    Some(text)
-}
-
-fn as_written(option: &UninterpretedOption) -> (String, Constant) {
-    let parts = option.name.iter().map(|it| match it.is_extension {
-        true => format!("({})", it.name_part),
-        false => it.name_part.clone(),
-    });
-    let fields = option.aggregate_value.as_deref();
-    let value = fields.map_or_else(|| Constant::Scalar(scalar(option)), Constant::parse);
-    (Vec::from_iter(parts).join("."), value)
 }
 
 fn scalar(option: &UninterpretedOption) -> String {

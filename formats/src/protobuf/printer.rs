@@ -177,13 +177,14 @@ impl Printer<'_> {
     fn body(&self, name: &str, message: &DescriptorProto) -> Vec<String> {
         let scope = Scope::of_message(name, message);
         let mut oneofs = BTreeMap::<Option<i32>, Vec<&FieldDescriptorProto>>::new();
-        for field in self.sorted(&message.field, |it| it.number()) {
+        for field in self.sorted(&message.field, |it| (it.r#type() == Type::Group, it.number())) {
             let oneof = field.oneof_index.filter(|_| !field.proto3_optional());
             oneofs.entry(oneof).or_default().push(field);
         }
         let fields =
             |all: &[&FieldDescriptorProto]| all.iter().map(|it| self.field(scope, it)).collect();
-        let plain = fields(&oneofs.remove(&None).unwrap_or_default());
+        let plain = oneofs.remove(&None).unwrap_or_default().into_iter();
+        let (groups, plain): (Vec<_>, Vec<_>) = plain.partition(|it| it.r#type() == Type::Group);
         let oneofs = self.sorted(oneofs, |it| it.1.first().map(|it| it.number()));
         let oneofs = oneofs.iter().filter_map(|(at, members)| {
             let name = message.oneof_decl.get(usize::try_from((*at)?).ok()?)?.name();
@@ -195,8 +196,9 @@ impl Printer<'_> {
         let mut sections = vec![
             self.reserved(reserved, &message.reserved_name, FIELD_MAX),
             self.statements(name),
-            plain,
+            fields(&plain),
             oneofs.collect(),
+            fields(&groups),
             self.extension_ranges(scope, message),
             self.extensions(scope),
             self.messages(scope) + &self.enums(scope),

@@ -11,6 +11,8 @@ mod limits;
 mod moves;
 mod numbers;
 mod protection;
+mod protobuf_indexes;
+mod protobuf_rules;
 mod races;
 mod spellings;
 
