@@ -6,7 +6,7 @@ use base64::{Engine, prelude::BASE64_STANDARD};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use crate::{Codec, Result, Source, protobuf};
+use crate::{Codec, Result, Source};
 
 /// The codecs that are kept. The records of a topic have few schemas, for keys and for values.
 const CODECS_KEPT: usize = 8;
@@ -53,7 +53,6 @@ fn run(job: &Job, codecs: &mut Vec<(Source, Codec)>) -> Result<Value> {
         ("compare", [reader, writer]) => {
             Ok(json!({ "problems": reader.problems_reading(writer)? }))
         }
-        ("serialize", [schema]) => Ok(json!({ "text": protobuf::serialize(schema)? })),
         ("fields", [schema]) => Ok(json!({ "words": crate::fields::of(schema)? })),
         ("decode", [schema]) => {
             let record = BASE64_STANDARD.decode(&job.data).map_err(|error| error.to_string())?;

@@ -66,11 +66,6 @@ pub(crate) fn validate(source: &Source) -> Result<()> {
     Ok(())
 }
 
-/// The schema's descriptor in Base64.
-pub(crate) fn serialize(source: &Source) -> Result<String> {
-    Ok(BASE64_STANDARD.encode(descriptor::encode(&compile(source)?)?))
-}
-
 pub(crate) fn normalize(source: &Source) -> Result<String> {
     let mut schema = compile(source)?;
     if matches!(schema.form, Form::Text) {
@@ -82,7 +77,7 @@ pub(crate) fn normalize(source: &Source) -> Result<String> {
 /// As in Confluent's registry, a form that Protobuf lacks gives the text.
 pub(crate) fn formatted(source: &Source, form: &str) -> Result<String> {
     match form.to_ascii_lowercase().as_str() {
-        "serialized" => serialize(source),
+        "serialized" => Ok(BASE64_STANDARD.encode(descriptor::encode(&compile(source)?)?)),
         "ignore_extensions" => print(&compile(source)?, Style::WithoutExtensions),
         _ => Ok(corrected(source).unwrap_or_else(|| source.text.clone())),
     }

@@ -215,9 +215,22 @@ impl Call<'_> {
                 let job = Job::new(Task::Format, &[&document]).with_data(&format);
                 Ok(&self.evidence.of_job(job)?.text)
             }
+            (PROTOBUF, _) if may_mislead_java(schema.text()) => {
+                match Document::resolve(self.store, subject, schema) {
+                    Ok(document) => Ok(&self.evidence.of(Task::Format, &document)?.text),
+                    Err(_) => Ok(schema.text()),
+                }
+            }
             _ => Ok(schema.text()),
         }
     }
+}
+
+/// Whether release 0.7.0 may have printed `text` with a map or a group before a nested message.
+/// The worker decides that, and corrects it.
+fn may_mislead_java(text: &str) -> bool {
+    let is_nested_after = |it| text.split_once(it).is_some_and(|it| it.1.contains("  message "));
+    ["  map<", " group "].into_iter().any(is_nested_after) && !text.contains("\n\n ")
 }
 
 /// What a request for an ID has found.
