@@ -73,7 +73,8 @@ class File:
                 body = " ".join(it.text(self.syntax) for it in members)
                 text += f"oneof {oneof} {{ {body} }}" if oneof and members else body
             text += "}"
-        symbols = sorted(self.symbols.items(), key=lambda it: self.syntax == 3 and it[1] != 0)
+        begins_with_zero = self.syntax == 3 or "map<string, E>" in text
+        symbols = sorted(self.symbols.items(), key=lambda it: begins_with_zero and it[1] != 0)
         return text + "enum E {" + "".join(f"{name} = {it};" for name, it in symbols) + "}"
 
 
@@ -108,7 +109,8 @@ def change(dice: random.Random, file: File) -> None:
         case 6:
             field.name = "renamed"
         case 7:
-            field.number, other.number = dice.choice([(9, other.number), (other.number, field.number)])
+            moved, swapped = (9, other.number), (other.number, field.number)
+            field.number, other.number = dice.choice([moved, swapped])
         case 8:
             fields.remove(field)
         case 9:
@@ -192,6 +194,8 @@ def is_same_value(old: Any, new: Any, before: Any, after: Any) -> bool:
     if old.enum_type and new.enum_type and before in old.enum_type.values_by_number:
         named = new.enum_type.values_by_name.get(old.enum_type.values_by_number[before].name)
         before = named.number if named else before
+    if new.type == new.TYPE_STRING and isinstance(after, bytes):
+        return False  # It is not UTF-8.
     before, after = (it.encode() if isinstance(it, str) else it for it in (before, after))
     return bool(before == after)
 
