@@ -83,9 +83,9 @@ fn the_file_has_no_name_and_never_grows_with_or_without_direct_writes() {
 }
 
 #[test]
-fn a_scenario_without_a_single_schedule_is_refused() {
+fn a_first_point_without_a_schedule_is_refused() {
     let saturated = Scenario { mode: Mode::Saturate, ..scenario() };
-    let swept = Scenario { vary: vec!["rate=1,2".to_owned()], ..scenario() };
+    let swept = Scenario { vary: vec!["mode=saturate,paced".to_owned()], ..scenario() };
     for scenario in [saturated, swept] {
         let refusal = FloorWriter::create(Path::new(""), &scenario).map(drop).expect_err("refused");
         assert!(refusal.to_string().starts_with("--fsync-floor needs"), "{refusal}");
