@@ -1,9 +1,9 @@
 //! How the points of an exploration or a sweep compare, and when two of them tie.
 
-use std::fmt;
+use std::{fmt, sync::LazyLock};
 
 use crate::{
-    figure::{BROKER_CPU, CLIENT_CPU},
+    figure::{BROKER_CPU, CLIENT_CPU, Span},
     result::{Fit, Latency, Preference, Question, Repetition, TargetResult},
     spread::Spread,
 };
@@ -33,13 +33,13 @@ pub(crate) fn acks_of(point: &TargetResult) -> &str {
 /// Whether it is judged by its end-to-end latency. With `acks=0` nothing is acknowledged, and the
 /// producer's own latency ends at its socket.
 pub(crate) fn is_end_to_end(point: &TargetResult) -> bool {
-    acks_of(point) == "0" && point.end_to_end_latency_us.is_some()
+    !point.has_acks()
 }
 
-/// The latency by which it is judged.
+/// The latency by which it is judged, which has no figures if nothing timed the records.
 pub(crate) fn latency(point: &TargetResult) -> &Latency {
-    let end_to_end = point.end_to_end_latency_us.as_ref().filter(|_| is_end_to_end(point));
-    end_to_end.unwrap_or(&point.ack_latency_us)
+    static UNTIMED: LazyLock<Latency> = LazyLock::new(Latency::default);
+    Span::judged(point).of(point).unwrap_or(&UNTIMED)
 }
 
 /// The percentile by which it is judged, over its repetitions. In a sweep that is p99.

@@ -20,6 +20,9 @@ fn forget_acks(target: &mut TargetResult) {
     target.ack_heat_map = HeatMap::default();
     target.repetition_ack_p99_us.clear();
     target.estimates.retain(|name, _| !name.starts_with("ack_"));
+    for it in &mut target.repetitions {
+        [it.ack_p50_us, it.ack_p99_us, it.ack_p99_9_us] = [None; 3];
+    }
     for it in &mut target.seconds {
         [it.ack_p50_us, it.ack_p99_us, it.ack_max_us] = [None; 3];
     }
