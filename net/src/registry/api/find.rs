@@ -9,7 +9,7 @@ use crate::registry::{
     contract::{Contract, Metadata, RuleSet},
     error::{Error, INVALID_SCHEMA, SCHEMA_NOT_FOUND},
     jobs::{Document, Job, Stop, Task, missing},
-    schema::{PROTOBUF, Schema},
+    schema::{AVRO, PROTOBUF, Schema},
     spelling::is_spaced_alike,
     store::{Version, target_of},
 };
@@ -99,6 +99,10 @@ impl Call<'_> {
             return Ok(same_text.map(|it| it.0));
         }
         let identified = self.evidence.of(Task::Identify, wanted)?;
+        // Spellings that are equal now may have got separate IDs from an earlier release.
+        if let Some(same_text) = candidates.iter().find(|it| it.1.text() == identified.text) {
+            return Ok(Some(same_text.0));
+        }
         // A schema such as "string" has no names, and is not equal to any record.
         let has_fields = |it: &Schema| it.text().contains("\"fields\"");
         let is_bare = identified.words.is_empty() && !has_fields(&wanted.schema);
@@ -129,7 +133,38 @@ impl Call<'_> {
         let has_contract = |it: &(i32, &Version)| contract.finds(it.1.schema.contract(), it.0);
         let mut seen = Vec::from_iter(versions.rev().filter(has_contract).filter(is_seen));
         seen.sort_by_key(|it| (it.1.is_deleted, it.1.schema.contract() != contract));
-        self.find(wanted, seen.iter().map(|it| (*it, self.store.meaning(subject, it.1))))
+        let candidates = seen.iter().map(|it| (*it, self.store.meaning(subject, it.1)));
+        match self.find(wanted, candidates.clone())? {
+            None => self.find_written_out(subject, wanted, candidates),
+            found => Ok(found),
+        }
+    }
+
+    /// The first of the `candidates` of `subject` that is equal to `wanted` once its references are
+    /// written out, as the classes that Java generates from Avro have them.
+    fn find_written_out<'a, T>(
+        &self,
+        subject: &str,
+        wanted: &Document,
+        candidates: impl Iterator<Item = (T, &'a Arc<Schema>)>,
+    ) -> Result<Option<T>, Stop> {
+        if wanted.schema.kind() != AVRO || !wanted.schema.references().is_empty() {
+            return Ok(None);
+        }
+        let referring =
+            candidates.filter(|it| it.1.kind() == AVRO && !it.1.references().is_empty());
+        let referring = Vec::from_iter(referring);
+        if referring.is_empty() {
+            return Ok(None);
+        }
+        let identity = &self.evidence.of(Task::Identify, wanted)?.identity;
+        let unknown = referring.iter().filter(|it| it.1.identity().is_none());
+        let unknown = unknown.filter_map(|it| Document::resolve(self.store, subject, it.1).ok());
+        let jobs = Vec::from_iter(unknown.map(|it| Job::new(Task::Recognize, &[&it])));
+        if !jobs.is_empty() {
+            return Err(Stop::Needs(jobs));
+        }
+        Ok(referring.into_iter().find(|it| it.1.identity() == Some(identity)).map(|it| it.0))
     }
 
     /// A subject without a context is also looked for in the other contexts.
