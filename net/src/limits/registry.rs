@@ -5,6 +5,9 @@ use std::time::Duration;
 /// The bytes of a stored schema, as a JSON string.
 pub(crate) const SCHEMA_BYTES: usize = 1_000_000;
 
+/// The stored value of a KEK or a DEK.
+pub(crate) const ENCRYPTION_KEY_BYTES: usize = 64 << 10;
+
 /// The segments and the parameters of a URL together.
 pub(crate) const REGISTRY_URL_PARTS: usize = 64;
 
@@ -17,7 +20,7 @@ pub(crate) const SCHEMA_REFERENCES: usize = 1_000;
 /// The bytes of all those schemas.
 pub(crate) const SCHEMA_REFERENCE_BYTES: usize = 16 << 20;
 
-/// The versions of all subjects, and also the subjects with settings of their own.
+/// The versions of all subjects, also the subjects with settings of their own, and the keys.
 pub(crate) const REGISTRY_VERSIONS: usize = 100_000;
 
 /// The bytes of their records, unless a sixteenth of the cgroup's memory is less.

@@ -25,6 +25,13 @@ pub(super) const INVALID_SUBJECT: u32 = 42208;
 pub(super) const SCHEMA_TOO_LARGE: u32 = 42209;
 pub(super) const INVALID_RULES: u32 = 42210;
 pub(super) const CONTEXT_NOT_EMPTY: u32 = 42211;
+pub(super) const KEY_NOT_FOUND: u32 = 40470;
+pub(super) const KEY_IS_NOT_DELETED: u32 = 40471;
+pub(super) const KEK_IS_DELETED: u32 = 40472;
+pub(super) const KEY_EXISTS: u32 = 40971;
+pub(super) const TOO_MANY_KEYS: u32 = 40972;
+pub(super) const INVALID_KEY: u32 = 42271;
+pub(super) const KEY_IS_REFERENCED: u32 = 42272;
 const DENIED: u32 = 40301;
 const UNAVAILABLE: u32 = 50301;
 

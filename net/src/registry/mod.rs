@@ -5,6 +5,7 @@
 //! | `error`, `subject` | refusals with Confluent's codes, and the names of subjects and contexts |
 //! | `contract`, `schema`, `spelling` | metadata and rules, one stored schema, and a scan of its words |
 //! | `record`, `store` | the topic's records, and the state that replaying them gives |
+//! | `keys` | the stored keys of encrypted fields |
 //! | `jobs`, `worker` | questions about a schema's text, and the process that answers them |
 //! | `caller`, `request`, `api` | permissions, and the decision about each request, without I/O |
 //! | `topic` | following the topic, and appending to it |
@@ -20,6 +21,7 @@ mod contract;
 mod error;
 mod http;
 mod jobs;
+mod keys;
 mod meters;
 mod record;
 mod request;

@@ -2,7 +2,10 @@
 
 use serde_json::{Map, Value};
 
-use super::subject::{GLOBAL, context_label, context_named, normalized};
+use super::{
+    keys::KeyId,
+    subject::{GLOBAL, context_label, context_named, normalized},
+};
 
 /// The fields of a value.
 pub(super) type Fields = Map<String, Value>;
@@ -25,6 +28,8 @@ pub(super) enum Key {
     ClearSubject(String),
     /// Lists a context, also while it has no subjects.
     Context(String),
+    /// A key of encrypted fields.
+    Encryption(KeyId),
     /// A `NOOP`, or the key of a feature that is not served.
     Other,
 }
@@ -33,6 +38,9 @@ impl Key {
     /// Also returns the offset at which Redpanda expected the record. `None` if it is malformed.
     pub(super) fn parse(bytes: &[u8]) -> Option<(Self, Option<i64>)> {
         let key: Fields = serde_json::from_slice(bytes).ok()?;
+        if let Some(id) = KeyId::parse(&key) {
+            return Some((Self::Encryption(id), None));
+        }
         let text = |name| key.get(name).and_then(Value::as_str);
         // Confluent leaves out a subject that is empty.
         let subject = text("subject").unwrap_or_default();
@@ -67,6 +75,7 @@ impl Key {
                 r#"{{"keytype":"CONTEXT","tenant":"default","context":{},"magic":0}}"#,
                 Value::from(context_label(context))
             ),
+            Self::Encryption(id) => id.encode(),
             Self::Other => r#"{"keytype":"NOOP","magic":0}"#.to_owned(),
         })
     }

@@ -177,6 +177,8 @@ impl Request {
             let is = |wanted: &str| value.eq_ignore_ascii_case(wanted);
             let is_served = match name.as_str() {
                 "format" => FORMATS.into_iter().any(is),
+                // As in Confluent's registry, all contexts have the same KEKs.
+                "algorithm" | "context" | "rewrap" => self.path[0] == "dek-registry",
                 "referenceFormat" => is("qualified"),
                 name if FLAGS.contains(&name) => is("true") || is("false"),
                 name if NUMBERS.contains(&name) => value.parse::<i64>().is_ok(),

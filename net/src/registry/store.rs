@@ -10,6 +10,7 @@ use std::{
 use serde_json::{Value, json};
 
 use super::{
+    keys::Keys,
     record::{Fields, Key, Record, Setting, number},
     schema::{Reference, Schema},
     spelling::{Sketch, sketch},
@@ -93,6 +94,7 @@ pub(super) struct Store {
     /// The versions that refer to each version.
     referrers: BTreeMap<Place, BTreeSet<Place>>,
     settings: BTreeMap<(Setting, String), (Fields, usize)>,
+    keys: Keys,
     /// The spellings of a key in the topic that differ from ours.
     spellings: BTreeMap<Key, BTreeSet<Vec<u8>>>,
     /// The versions that a `CLEAR_SUBJECT` has dropped, and whose records are still in the topic.
@@ -158,6 +160,10 @@ impl Store {
                     self.remove_version(&place);
                     self.cleared.insert(place);
                 }
+            }
+            Key::Encryption(id) => {
+                let bytes = (bytes - RECORD_OVERHEAD_BYTES) * PARSED_FACTOR + RECORD_OVERHEAD_BYTES;
+                self.bytes = self.bytes + bytes - self.keys.put(id, fields, bytes);
             }
             Key::Other => {}
         }
@@ -228,6 +234,7 @@ impl Store {
             Key::Context(context) => {
                 self.contexts.get_mut(context).into_iter().for_each(|it| it.is_recorded = false);
             }
+            Key::Encryption(id) => self.bytes -= self.keys.remove(id),
             Key::DeleteSubject(_) | Key::ClearSubject(_) | Key::Other => {}
         }
     }
@@ -398,6 +405,10 @@ impl Store {
         let alias = self.setting(Setting::Config, subject)?.get("alias")?.as_str()?;
         let is_alias = !alias.is_empty() && !name_of(subject).is_empty();
         is_alias.then(|| qualified(context_of(subject), alias))
+    }
+
+    pub(super) fn keys(&self) -> &Keys {
+        &self.keys
     }
 
     pub(super) fn version_count(&self) -> usize {

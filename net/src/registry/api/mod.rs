@@ -5,6 +5,7 @@ mod contexts;
 mod delete;
 mod find;
 mod import;
+mod keys;
 mod modes;
 mod read;
 mod register;
@@ -86,7 +87,8 @@ pub(super) fn needs_latest(request: &Request) -> bool {
     match Vec::from_iter(request.path.iter().map(String::as_str))[..] {
         ["schemas", "ids" | "guids", _] | ["schemas", "ids", _, "schema"] => false,
         ["schemas", "types"] => false,
-        ["subjects" | "schemas" | "compatibility" | "config" | "mode" | "contexts", ..] => true,
+        ["subjects" | "schemas" | "compatibility" | "config" | "mode" | "contexts", ..]
+        | ["dek-registry", ..] => true,
         _ => false,
     }
 }
@@ -98,6 +100,7 @@ impl Call<'_> {
         match &path[..] {
             [] if method == "GET" => Ok(json!({}).into()),
             ["v1", "metadata", what] if method == "GET" => self.about_server(what),
+            ["dek-registry", "v1", "keks", rest @ ..] => self.of_keys(method, rest),
             ["subjects", _, "provenance"] => Err(unknown_path()),
             ["subjects" | "schemas" | "compatibility" | "config" | "mode" | "contexts", ..] => {
                 self.request.check_parameters()?;

@@ -22,10 +22,11 @@ use crate::{
 pub(super) const LEVEL: &str = "compatibilityLevel";
 
 /// The fields that a request can set. It calls the level `compatibility`.
-const FIELDS: [&str; 11] = [
+const FIELDS: [&str; 12] = [
     LEVEL,
     "normalize",
     "alias",
+    "aliasForDeks",
     "compatibilityGroup",
     "compatibilityPolicy",
     "validateFields",
@@ -37,7 +38,7 @@ const FIELDS: [&str; 11] = [
 ];
 
 /// The fields that only another registry applies. A request can only turn them off.
-const FOREIGN_FIELDS: [&str; 3] = ["aliasForDeks", "validateRules", "provenanceAlgorithm"];
+const FOREIGN_FIELDS: [&str; 2] = ["validateRules", "provenanceAlgorithm"];
 
 // What a subject's configuration says.
 impl Call<'_> {
@@ -211,7 +212,7 @@ impl Call<'_> {
             "compatibility" | LEVEL => choice(&LEVELS, "compatibility level"),
             "compatibilityPolicy" => choice(&POLICIES, "compatibility policy"),
             "compatibilityGroup" => Ok(text()?.map(Value::from)),
-            "alias" => text()?.map(|it| self.checked_alias(scope, it)).transpose(),
+            "alias" | "aliasForDeks" => text()?.map(|it| self.checked_alias(scope, it)).transpose(),
             "defaultMetadata" | "overrideMetadata" => checked_part::<Metadata>(body.get(name)),
             "defaultRuleSet" | "overrideRuleSet" => checked_part::<RuleSet>(body.get(name)),
             _ => Ok(field::<bool>(body, name)?.map(Value::from)),
