@@ -5,7 +5,7 @@ use millrace_tests::logins::{Listeners, PASSWORD};
 
 use super::*;
 
-fn as_user(registry: &Registry, user: &str, password: &str) -> Registry {
+pub(super) fn as_user(registry: &Registry, user: &str, password: &str) -> Registry {
     let login = STANDARD.encode(format!("{user}:{password}"));
     registry.with_header("Authorization", &format!("Basic {login}"))
 }

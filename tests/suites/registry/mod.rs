@@ -2,11 +2,14 @@
 
 mod access;
 mod api;
+mod avro;
 mod clients;
 mod commands;
 mod contexts;
 mod contracts;
+mod encryption;
 mod freshness;
+mod imports;
 mod limits;
 mod moves;
 mod numbers;

@@ -92,10 +92,9 @@ impl Check {
         }
         if report.problems.is_empty() {
             report.add_copies(&mut target, &names)?;
-            let has_schemas = names.iter().any(|it| it == SCHEMAS_TOPIC);
-            report
-                .warnings
-                .extend(has_schemas.then(|| schemas::unsupported(&sides.source)).flatten());
+            if names.iter().any(|it| it == SCHEMAS_TOPIC) {
+                report.warnings.extend(schemas::warnings(&sides.source));
+            }
         }
         let printed = self.print(names, &report);
         match report.problems.len() {
@@ -195,6 +194,9 @@ pub(crate) fn examine(
         let tiered = forecast::tiered_topics((source, target), &names, &partitions);
         results.push(tiered.map(|lines| report.warnings.extend(lines)));
         results.push(report.add_fence(source, &names, &partitions));
+    }
+    if is_movable && names.contains(&SCHEMAS_TOPIC) {
+        report.problems.extend(schemas::stranded_keys(wanted.source, source)?);
     }
     let errors = results.into_iter().filter_map(Result::err);
     let unexplained = errors.filter(|it| !(lacks_permissions && it.is_authorization_failure()));

@@ -11,7 +11,7 @@ use millrace_bench::templates::{self, Schemas, Step};
 use millrace_formats::Codec;
 use millrace_net::client::registry::{Frame, SchemaId};
 
-use super::{Encoder, Named, Registry, files, records::KEPT_MAX};
+use super::{Encoder, Named, Registry, context::context_of, files, records::KEPT_MAX};
 
 /// A codec, or why a schema gives none. A failure is kept too, so that no reply waits for it again.
 type Found = Arc<Result<Codec, String>>;
@@ -23,21 +23,25 @@ pub(crate) struct BenchSchemas(Mutex<State>);
 struct State {
     registry: Option<Registry>,
     codecs: HashMap<SchemaId, Found>,
+    /// That of the records which are written. The replies are taken to be in it too.
+    context: String,
 }
 
 impl BenchSchemas {
     pub(crate) fn new(registry: Option<Registry>) -> Self {
-        Self(Mutex::new(State { registry, codecs: HashMap::new() }))
+        Self(Mutex::new(State { registry, codecs: HashMap::new(), context: String::new() }))
     }
 
     fn codec(&self, id: SchemaId) -> Found {
-        let State { registry, codecs } =
+        let State { registry, codecs, context } =
             &mut *self.0.lock().unwrap_or_else(PoisonError::into_inner);
         if codecs.len() >= KEPT_MAX {
             codecs.clear();
         }
-        let mut find =
-            || registry.as_mut().ok_or(NO_REGISTRY)?.codec(id).map_err(|it| it.to_string())?;
+        let mut find = || -> Result<Codec, String> {
+            let reader = registry.as_mut().ok_or(NO_REGISTRY)?.reader(id, context);
+            Ok(reader.map_err(|it| it.to_string())??.codec)
+        };
         codecs.entry(id).or_insert_with(|| Arc::new(find())).clone()
     }
 }
@@ -55,7 +59,9 @@ impl Schemas for BenchSchemas {
         message: Option<&str>,
     ) -> Result<Box<dyn templates::Encoder>, String> {
         let named: Named = subject.parse()?;
-        let registry = &mut self.0.lock().unwrap_or_else(PoisonError::into_inner).registry;
+        let State { registry, context, .. } =
+            &mut *self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        context_of(&named.subject).clone_into(context);
         let found = Encoder::new(registry.as_mut().ok_or(NO_REGISTRY)?, &named, message);
         let (id, codec) = found.map_err(|it| it.to_string())?.into_parts();
         Ok(Box::new(BenchEncoder::new(codec, Some(id))))

@@ -1,11 +1,14 @@
 //! `millrace schemas`: the subjects of any registry with Confluent's API.
 
 mod address;
+mod config;
+mod context;
 mod files;
 mod for_bench;
 mod import;
 mod records;
 mod registry;
+mod rules;
 mod submit;
 pub(crate) mod worker;
 
@@ -15,7 +18,8 @@ use serde_json::{Value, json};
 
 use self::{
     address::Address,
-    registry::{items, text_of, type_of, version_path},
+    context::context_named,
+    registry::{id_path, items, setting_path, text_of, type_of, version_path},
 };
 pub(crate) use self::{
     address::connect,
@@ -43,8 +47,8 @@ pub(crate) enum Schemas {
     Check(submit::Submit),
     /// Delete a subject or one of its versions; records can still be read by their IDs
     Delete(Delete),
-    /// Show or change the compatibility level and the mode, of a subject or of the registry
-    Config(Config),
+    /// Show or change the compatibility level, the mode and other settings
+    Config(config::Config),
     Import(import::Import),
 }
 
@@ -74,6 +78,9 @@ pub(crate) struct Get {
     /// The ID that records have
     #[arg(long)]
     id: Option<u32>,
+    /// The context of that ID, such as .staging
+    #[arg(long, value_name = "NAME", requires = "id", conflicts_with = "subject")]
+    context: Option<String>,
     /// Print JSON, which also has the ID, the type and the references
     #[arg(long)]
     json: bool,
@@ -90,27 +97,6 @@ pub(crate) struct Delete {
     /// Delete for good what has been deleted before; records with these schemas become unreadable
     #[arg(long)]
     permanent: bool,
-}
-
-/// The settings to show or change.
-#[derive(Debug, Args)]
-pub(crate) struct Config {
-    #[command(flatten)]
-    address: Address,
-    /// Subject [default: the whole registry]
-    subject: Option<String>,
-    /// BACKWARD, FORWARD or FULL, each also with _TRANSITIVE, or NONE
-    #[arg(long, value_name = "LEVEL")]
-    compatibility: Option<String>,
-    /// READWRITE, READONLY or IMPORT
-    #[arg(long)]
-    mode: Option<String>,
-    /// Remove both settings, so that the defaults hold
-    #[arg(long, conflicts_with_all = ["compatibility", "mode"])]
-    reset: bool,
-    /// Print JSON
-    #[arg(long)]
-    json: bool,
 }
 
 impl Schemas {
@@ -159,6 +145,10 @@ impl List {
             let Some(it) = registry.find(&format!("{path}{query}"))? else { continue };
             let (subject, version, id, kind) =
                 (text_of(&it, "subject"), &it["version"], &it["id"], type_of(&it));
+            // An alias leads to a subject that has its own row.
+            if self.subject.is_none() && path != version_path(subject, "latest") {
+                continue;
+            }
             // Not every registry marks a deleted version, but each hides it.
             let is_deleted =
                 self.deleted && registry.find(&version_path(subject, version))?.is_none();
@@ -180,7 +170,8 @@ impl List {
 
 impl Get {
     fn run(&self) -> Outcome {
-        let by_id = || format!("/schemas/ids/{}", self.id.unwrap_or_default());
+        let context = self.context.as_deref().map(context_named).unwrap_or_default();
+        let by_id = || id_path(self.id.unwrap_or_default(), &context);
         let found =
             self.address.connect()?.get(&self.subject.as_ref().map_or_else(by_id, Named::path))?;
         if self.json {
@@ -198,6 +189,13 @@ impl Delete {
     fn run(&self) -> Outcome {
         let Named { subject, version } = &self.subject;
         let mut registry = self.address.connect()?;
+        let config = registry.probe(&setting_path("config", subject))?.unwrap_or_default();
+        if let Some(other) = config["alias"].as_str().filter(|it| !it.is_empty()) {
+            return Err(Failure::line(format!(
+                "{subject} is an alias of {other:?}; nothing was deleted; name that subject, or \
+                 remove the alias with `millrace schemas config {subject} --set alias=null`"
+            )));
+        }
         let path = if let Some(version) = version {
             let typed = format!("{subject}:{version}");
             let same = format!("/subjects/{}/versions?deleted=true", escape(&typed));
@@ -231,48 +229,6 @@ impl Delete {
             "Deleted {what} of {subject}{}.",
             if self.permanent { " permanently" } else { "" }
         ))
-    }
-}
-
-impl Config {
-    fn run(&self) -> Outcome {
-        let mut registry = self.address.connect()?;
-        let subject =
-            self.subject.as_deref().map(|it| format!("/{}", escape(it))).unwrap_or_default();
-        let mut changes =
-            [("mode", "mode", &self.mode), ("config", "compatibility", &self.compatibility)];
-        // A registry that is read-only takes no other change.
-        if self.mode.as_ref().is_some_and(|it| it.to_ascii_uppercase().starts_with("READONLY")) {
-            changes.reverse();
-        }
-        for (path, field, value) in changes {
-            let path = format!("/{path}{subject}");
-            if let Some(value) = value {
-                registry.call("PUT", &path, &json!({ field: value.to_ascii_uppercase() }))?;
-            } else if self.reset && registry.find(&path)?.is_some() {
-                registry.call("DELETE", &path, &Value::Null)?;
-            }
-        }
-        let level = registry.get(&format!("/config{subject}?defaultToGlobal=true"))?;
-        let mode =
-            registry.find(&format!("/mode{subject}?defaultToGlobal=true"))?.unwrap_or_default();
-        let (level, mode) =
-            (text_of(&level, "compatibilityLevel"), mode["mode"].as_str().unwrap_or("READWRITE"));
-        match self.json {
-            true => print_json(&json!({ "compatibility": level, "mode": mode })),
-            false => print_line(&format!("compatibility={level} mode={mode}")),
-        }
-    }
-}
-
-/// What Millrace's registry cannot continue of a `version` of `subject`.
-pub(crate) fn unsupported_in(subject: &str, version: &Value) -> Option<String> {
-    let has = |name: &str| {
-        version[name].as_object().is_some_and(|it| it.values().any(|it| !it.is_null()))
-    };
-    match [("ruleSet", "rules"), ("metadata", "metadata")].into_iter().find(|it| has(it.0)) {
-        _ if subject.starts_with(":.") => Some(format!("the context of {subject}")),
-        found => found.map(|it| format!("the {} of {subject}", it.1)),
     }
 }
 

@@ -12,7 +12,10 @@ use millrace_net::client::{
     registry::{Frame, SchemaId},
 };
 
-use super::{Named, Registry, printable};
+use super::{
+    Named, Registry, printable,
+    registry::{Reader, Resolved},
+};
 use crate::failure::{Failure, Outcome};
 
 /// The schemas that a decoder keeps, and the different warnings that it gives.
@@ -30,9 +33,12 @@ impl Encoder {
         named: &Named,
         message: Option<&str>,
     ) -> Outcome<Self> {
-        let (schema, source) = registry.source(&named.path())??;
+        let Resolved { id, source, rules } = registry.resolve(&named.path(), &named.subject)??;
         let unusable = |why: &str| Failure::line(format!("subject {}: {why}", named.subject));
-        let id = schema["id"].as_i64().and_then(|it| it.try_into().ok());
+        rules.against_writing().map_or(Ok(()), |why| Err(unusable(&why)))?;
+        for rule in rules.unchecked() {
+            millrace_engine::notice!("millrace: {rule} is not checked; this command runs no rules");
+        }
         let id = id.ok_or_else(|| unusable("the registry has sent no ID"))?;
         Ok(Self { id, codec: Codec::for_writing(&source, message).map_err(|it| unusable(&it))? })
     }
@@ -59,7 +65,8 @@ pub(crate) struct Decoder(RefCell<State>);
 
 struct State {
     registry: Registry,
-    codecs: HashMap<SchemaId, Result<Codec, String>>,
+    /// By the ID and the subject, because each context has IDs of its own.
+    readers: HashMap<(SchemaId, String), Result<Reader, String>>,
     warnings: HashSet<String>,
 }
 
@@ -80,7 +87,7 @@ impl Eq for Decoder {}
 
 impl Decoder {
     pub(crate) fn new(registry: Registry) -> Self {
-        Self(RefCell::new(State { registry, codecs: HashMap::new(), warnings: HashSet::new() }))
+        Self(RefCell::new(State { registry, readers: HashMap::new(), warnings: HashSet::new() }))
     }
 
     /// `None` if the key is to be printed as it is. Keys are often plain text, so a key without a
@@ -105,8 +112,8 @@ impl State {
         frame: Option<Frame<'_>>,
     ) -> Result<Option<String>, String> {
         let decoded = match frame {
-            Some(frame) => match self.codec(frame.id).map_err(|failure| failure.to_string())? {
-                Ok(codec) => codec.decode(&frame.data()),
+            Some(frame) => match self.reader(frame.id, format!("{}-{part}", record.topic))? {
+                Ok(reader) => reader.codec.decode(&frame.data()),
                 Err(why) => Err(why.clone()),
             }
             .map_err(|why| format!("schema {}: {why}", frame.id)),
@@ -125,14 +132,18 @@ impl State {
         Ok(decoded.ok().map(|json| printable(&json)))
     }
 
-    fn codec(&mut self, id: SchemaId) -> Outcome<&Result<Codec, String>> {
-        if !self.codecs.contains_key(&id) {
-            let codec = self.registry.codec(id)?;
-            if self.codecs.len() >= KEPT_MAX {
-                self.codecs.clear();
+    fn reader(&mut self, id: SchemaId, subject: String) -> Result<&Result<Reader, String>, String> {
+        let key = (id, subject);
+        if !self.readers.contains_key(&key) {
+            let reader = self.registry.reader(id, &key.1).map_err(|it| it.to_string())?;
+            if let Ok(Reader { caveat: Some(caveat), .. }) = &reader {
+                millrace_engine::notice!("millrace: schema {id}: {caveat}");
             }
-            self.codecs.insert(id, codec);
+            if self.readers.len() >= KEPT_MAX {
+                self.readers.clear();
+            }
+            self.readers.insert(key.clone(), reader);
         }
-        Ok(&self.codecs[&id])
+        Ok(&self.readers[&key])
     }
 }

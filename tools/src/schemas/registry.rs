@@ -7,7 +7,11 @@ use millrace_formats::{Codec, Source};
 use millrace_net::client::registry::{RegistryClient, SchemaId, escape};
 use serde_json::Value;
 
+use super::{context::beside, rules::Rules};
 use crate::failure::{Failure, Outcome};
+
+/// What a response calls the setting that a request calls `compatibility`.
+pub(super) const LEVEL: &str = "compatibilityLevel";
 
 /// The most references that are followed for one schema.
 const REFERENCES_MAX: usize = 1_000;
@@ -48,11 +52,44 @@ pub(crate) fn version_path(subject: &str, version: impl fmt::Display) -> String 
     format!("/subjects/{}/versions/{version}", escape(subject))
 }
 
+/// The path of the `config` or the `mode` of a subject, a context, or with no `scope` the registry.
+pub(super) fn setting_path(setting: &str, scope: &str) -> String {
+    format!("/{setting}{}{}", if scope.is_empty() { "" } else { "/" }, escape(scope))
+}
+
+/// The path of an ID. A subject or a context, if `scope` is one, says whose ID it is.
+pub(super) fn id_path(id: impl fmt::Display, scope: &str) -> String {
+    format!("/schemas/ids/{id}{}{}", if scope.is_empty() { "" } else { "?subject=" }, escape(scope))
+}
+
+/// A schema with all that it refers to.
+pub(super) struct Resolved {
+    pub(super) id: Option<i32>,
+    pub(super) source: Source,
+    pub(super) rules: Rules,
+}
+
+/// What decodes the records of one schema.
+pub(super) struct Reader {
+    pub(super) codec: Codec,
+    /// See [`Rules::caveat`].
+    pub(super) caveat: Option<String>,
+}
+
 /// What a registry has refused.
 #[derive(Debug)]
 pub(crate) struct Refusal {
     pub status: u16,
     message: String,
+    /// Whether it has come from something other than a registry.
+    is_foreign: bool,
+}
+
+impl Refusal {
+    /// For a request that is not sent.
+    pub(super) fn own(message: &str) -> Self {
+        Self { status: 0, message: message.to_owned(), is_foreign: false }
+    }
 }
 
 impl From<Refusal> for Failure {
@@ -96,6 +133,23 @@ impl Registry {
         target: &str,
         body: &Value,
     ) -> Outcome<Result<Value, Refusal>> {
+        match self.exchange(method, target, body)? {
+            Err(refusal) if refusal.is_foreign => Err(refusal.into()),
+            result => Ok(result),
+        }
+    }
+
+    /// A `GET` of a path that not every registry has, so that any page may come back.
+    pub(super) fn probe(&mut self, target: &str) -> Outcome<Result<Value, Refusal>> {
+        self.exchange("GET", target, &Value::Null)
+    }
+
+    fn exchange(
+        &mut self,
+        method: &str,
+        target: &str,
+        body: &Value,
+    ) -> Outcome<Result<Value, Refusal>> {
         let body = if body.is_null() { String::new() } else { body.to_string() };
         let response = self.0.call(method, target, &body)?;
         let (status, json) = (response.status, serde_json::from_slice::<Value>(&response.body));
@@ -115,8 +169,8 @@ impl Registry {
                  profile or in --command-config",
                 self.0.url()
             ))),
-            _ if json.is_err() || status == 429 || status >= 500 => Err(Failure::line(message)),
-            _ => Ok(Err(Refusal { status, message })),
+            429 | 500.. => Err(Failure::line(message)),
+            _ => Ok(Err(Refusal { status, message, is_foreign: json.is_err() })),
         }
     }
 
@@ -136,47 +190,69 @@ impl Registry {
         }
     }
 
-    /// The schema at `target`, and the same with all that it refers to.
-    pub(crate) fn source(&mut self, target: &str) -> Outcome<Result<(Value, Source), Refusal>> {
+    /// The schema at `target`. It is in the context of `scope`, unless it names its subject.
+    pub(super) fn resolve(
+        &mut self,
+        target: &str,
+        scope: &str,
+    ) -> Outcome<Result<Resolved, Refusal>> {
         let schema = match self.ask("GET", target, &Value::Null)? {
             Ok(schema) => schema,
             Err(refusal) => return Ok(Err(refusal)),
         };
-        let mut source = Source::new(type_of(&schema), text_of(&schema, "schema"));
-        let imported = self.import(&schema, &mut source, &mut BTreeSet::new())?;
-        Ok(imported.map(|()| (schema, source)))
+        let source = Source::new(type_of(&schema), text_of(&schema, "schema"));
+        let mut imports = Imports { source, seen: BTreeSet::new(), schemas: Vec::new() };
+        Ok(self.import(&schema, scope, &mut imports)?.map(|()| Resolved {
+            id: schema["id"].as_i64().and_then(|it| it.try_into().ok()),
+            rules: Rules::of(&schema, &imports.schemas),
+            source: imports.source,
+        }))
     }
 
-    /// The codec that reads the records of `id`, or why that schema gives none.
-    pub(crate) fn codec(&mut self, id: SchemaId) -> Outcome<Result<Codec, String>> {
-        let kind = if matches!(id, SchemaId::Guid(_)) { "guids" } else { "ids" };
-        let found = self.source(&format!("/schemas/{kind}/{id}"))?;
-        Ok(found.map_err(|it| it.to_string()).and_then(|it| Codec::for_reading(&it.1)))
+    /// What reads the records of `scope` that have `id`, or why that schema gives nothing.
+    pub(super) fn reader(&mut self, id: SchemaId, scope: &str) -> Outcome<Result<Reader, String>> {
+        let target = match id {
+            SchemaId::Guid(_) => format!("/schemas/guids/{id}"),
+            _ => id_path(id, scope),
+        };
+        let found = self.resolve(&target, scope)?.map_err(|it| it.to_string());
+        Ok(found.and_then(|Resolved { source, rules, .. }| {
+            rules.against_reading().map_or(Ok(()), Err)?;
+            Ok(Reader { codec: Codec::for_reading(&source)?, caveat: rules.caveat() })
+        }))
     }
 
     fn import(
         &mut self,
         schema: &Value,
-        into: &mut Source,
-        seen: &mut BTreeSet<String>,
+        scope: &str,
+        into: &mut Imports,
     ) -> Outcome<Result<(), Refusal>> {
+        let parent = schema["subject"].as_str().unwrap_or(scope);
         for reference in items(&schema["references"]) {
-            if seen.len() >= REFERENCES_MAX || !seen.insert(reference.to_string()) {
+            let name = text_of(reference, "name");
+            let subject = beside(parent, text_of(reference, "subject"));
+            let path = version_path(&subject, reference["version"].as_i64().unwrap_or(-1));
+            if into.seen.len() >= REFERENCES_MAX || !into.seen.insert(format!("{path} {name}")) {
                 continue;
             }
-            let path = version_path(
-                text_of(reference, "subject"),
-                reference["version"].as_i64().unwrap_or(-1),
-            );
             let found = match self.ask("GET", &format!("{path}?deleted=true"), &Value::Null)? {
                 Ok(found) => found,
                 Err(refusal) => return Ok(Err(refusal)),
             };
-            if let Err(refusal) = self.import(&found, into, seen)? {
+            if let Err(refusal) = self.import(&found, &subject, into)? {
                 return Ok(Err(refusal));
             }
-            into.import(text_of(reference, "name"), text_of(&found, "schema"));
+            into.source.import(name, text_of(&found, "schema"));
+            into.schemas.push(found);
         }
         Ok(Ok(()))
     }
+}
+
+/// The references that have been followed.
+struct Imports {
+    source: Source,
+    seen: BTreeSet<String>,
+    schemas: Vec<Value>,
 }

@@ -7,7 +7,7 @@ use millrace_engine::text::{FileKind, has_extension};
 use millrace_net::client::registry::escape;
 use serde_json::{Value, json};
 
-use super::{Named, Registry, address::Address, print_line, registry::items};
+use super::{Named, Registry, address::Address, context::beside, print_line, registry::items};
 use crate::{
     failure::{Failure, Outcome},
     settings,
@@ -94,8 +94,13 @@ impl Submit {
             };
             let (name, target) = reference.split_once('=').ok_or_else(wrong)?;
             let target: Named = target.parse().map_err(|_| wrong())?;
-            let version = registry.get(&target.path())?["version"].clone();
-            references.push(json!({ "name": name, "subject": target.subject, "version": version }));
+            let meant = Named { subject: beside(&self.subject, &target.subject), ..target };
+            let found = registry.get(&meant.path())?;
+            // A reference does not follow an alias.
+            let subject = found["subject"].as_str().filter(|it| *it != meant.subject);
+            let subject = subject.unwrap_or(&target.subject);
+            references
+                .push(json!({ "name": name, "subject": subject, "version": found["version"] }));
         }
         Ok(json!({ "schemaType": self.type_of(&text)?, "schema": text, "references": references }))
     }

@@ -99,10 +99,6 @@ impl Call<'_> {
             return Ok(same_text.map(|it| it.0));
         }
         let identified = self.evidence.of(Task::Identify, wanted)?;
-        // Spellings that are equal now may have got separate IDs from an earlier release.
-        if let Some(same_text) = candidates.iter().find(|it| it.1.text() == identified.text) {
-            return Ok(Some(same_text.0));
-        }
         // A schema such as "string" has no names, and is not equal to any record.
         let has_fields = |it: &Schema| it.text().contains("\"fields\"");
         let is_bare = identified.words.is_empty() && !has_fields(&wanted.schema);
