@@ -27,7 +27,10 @@ fn problems(reader: &Source, writer: &Source) -> String {
 #[test]
 fn a_logical_type_must_keep_the_values() {
     let logical = |kind, name| json!({"type": kind, "logicalType": name});
-    let decimal = |precision, scale| json!({"type": "bytes", "logicalType": "decimal", "precision": precision, "scale": scale});
+    let decimal = |precision, scale| {
+        json!({"type": "bytes", "logicalType": "decimal", "precision": precision,
+            "scale": scale})
+    };
     let fixed = |scale| {
         json!({"type": "fixed", "name": "F", "size": 8, "logicalType": "decimal", "precision": 9,
             "scale": scale})

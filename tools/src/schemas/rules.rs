@@ -20,7 +20,7 @@ struct Rule {
 impl Rules {
     /// `schema` and its `references` are as the registry serves them.
     pub(super) fn of(schema: &Value, references: &[Value]) -> Self {
-        // A tag is in the metadata or in the text. Only a plain one is spelled the same in any text.
+        // A tag is in the metadata or in the text. Only a plain one has one spelling there.
         let is_used = |tag: &Value| {
             let tag = tag.as_str().unwrap_or_default();
             let has_it = |it: &Value| {
