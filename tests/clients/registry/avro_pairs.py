@@ -190,7 +190,9 @@ def is_same(old: Any, new: Any) -> bool:
         if len(meanings) == 2 or any(isinstance(it, Decimal) for it in meanings):
             return bool(old.meaning == new.meaning)
         one, other = (it.encode() if isinstance(it, str) else it for it in (old.stored, new.stored))
-        return one == other if isinstance(one, bytes) else math.isclose(one, other, rel_tol=1e-6)
+        if isinstance(one, bytes) or isinstance(other, bytes):
+            return one == other
+        return math.isclose(one, other, rel_tol=1e-6)
     if isinstance(old, dict) and isinstance(new, dict):
         kept = [(key.rstrip("_"), it) for key, it in new.items()]
         return all(is_same(old[key], it) for key, it in kept if key in old)
