@@ -56,6 +56,8 @@ fn defaults_lie_under_a_version_and_overrides_on_top() {
     let rules = json!([rule("b", "default"), rule("a", "own"), rule("c", "override")]);
     assert_eq!(stored["ruleSet"]["domainRules"], rules);
 
+    let many = json!({"defaultMetadata": {"sensitive": vec![""; 20_000]}});
+    registry.assert_refuses("PUT /config/s", &many, 413, "JSON values");
     registry.done("DELETE /subjects/s?permanent=true", NONE);
     registry.assert_refuses("GET /config/s", NONE, 40408, "");
     for (rules, word) in [

@@ -113,8 +113,8 @@ impl Call<'_> {
         if jobs.is_empty() { Ok(candidates.first().map(|it| it.0)) } else { Err(Stop::Needs(jobs)) }
     }
 
-    /// The newest of these `versions` of `subject` that has the schema `wanted` with `contract`. One
-    /// that is not deleted goes first, and then one with exactly that contract.
+    /// The newest of these `versions` of `subject` that has the schema `wanted` with `contract`.
+    /// One that is not deleted goes first, and then one with exactly that contract.
     pub(super) fn find_version<'a>(
         &'a self,
         subject: &str,

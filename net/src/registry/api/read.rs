@@ -56,7 +56,7 @@ impl Call<'_> {
         self.request.page(self.selected_subjects(&prefix).filter(is_shown)).collect()
     }
 
-    /// With `aliases`, the aliases that have `prefix` by their targets, as far as the user sees both.
+    /// With `aliases`, the aliases that have `prefix` by their targets, if the user sees both.
     fn selected_aliases(&self, prefix: &str) -> BTreeMap<String, Vec<&str>> {
         let mut aliases = BTreeMap::<_, Vec<_>>::new();
         if self.request.flag("aliases") {
@@ -113,7 +113,7 @@ impl Call<'_> {
         Ok(Value::from_iter(self.request.page(shown.map(signed))).into())
     }
 
-    /// The version with its subject. One without a context is also looked for in the other contexts.
+    /// The version with its subject. One without a context is also looked for in other contexts.
     fn readable_version<'a>(
         &'a self,
         subject: &'a str,
