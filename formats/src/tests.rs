@@ -279,7 +279,10 @@ fn invented_json_records_keep_the_constraints_of_their_schema() {
 fn rare_protobuf_keeps_its_identity_and_its_indexes_as_a_descriptor() {
     let text = r#"syntax = "proto2";
         message M {
-          optional group G = 2 { optional bytes b = 1 [default = abc]; }
+          optional group G = 2 {
+            optional bytes b = 1 [(confluent.field_meta) = {doc: "b"}, default = abc];
+          }
+          oneof o { int32 o = 3 [deprecated = true]; }
           map<int32, float> m = 1; extensions 9 [verification = UNVERIFIED];
           message N { optional double d = 1 [default = 1e30]; }
         }"#;

@@ -224,7 +224,7 @@ impl Check {
             let mut members = oneof.fields().filter_map(|it| written.get(&it.number()));
             let Some(first) = members.next() else { continue };
             if let Some(other) = members.find(|it| it.oneof.is_none() || it.oneof != first.oneof) {
-                let (oneof, first) = (oneof.name(), first.name());
+                let (oneof, first) = (real_name(oneof.name()), first.name());
                 self.report(
                     other,
                     &format!("shares the oneof {oneof} with {first}, and the data may have both"),

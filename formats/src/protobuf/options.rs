@@ -13,12 +13,13 @@ use super::{
     constant::{Constant, number, quoted},
     load::{DESCRIPTOR_FILE, Form},
     parse::LIST,
+    relax::oneof_key,
     tree::{candidates, root_of},
 };
 use crate::Result;
 
 /// The options of each element by its full name. The name of an enum's value includes the enum,
-/// and a range of extensions is named by its first number.
+/// a range of extensions is named by its first number, and a `oneof` by its [`oneof_key`].
 pub(super) struct Options {
     elements: HashMap<String, Element>,
     /// The type of a file's descriptor, with the extensions that the schema knows.
@@ -111,6 +112,9 @@ fn walk(
     for child in lists.flatten().filter_map(Value::as_message_mut) {
         let own = child.get_field_by_name("name").or_else(|| child.get_field_by_name("start"));
         let name = match own.as_deref() {
+            Some(Value::String(own)) if child.descriptor().name() == "OneofDescriptorProto" => {
+                format!("{name}.{}", oneof_key(own))
+            }
             Some(Value::String(own)) => format!("{name}.{own}"),
             Some(Value::I32(start)) => format!("{name}.{start}"),
             _ => continue,

@@ -90,18 +90,22 @@ fn mended(text: &str) -> Result<String> {
     }
     let is_proto3 = matches!(words[..], ["syntax", "=", it, ..] if it.contains("proto3"));
     let (mut out, mut copied) = (String::new(), 0);
-    // For each open bracket, whether it begins the list of an option.
+    // The open brackets, with a name of its own for the list of an option.
     let mut open = Vec::new();
     let mut start = 0;
     for (at, &word) in words.iter().enumerate() {
         let (statement, rest) = (&words[start..at], &words[at + 1..]);
         let is_list = word == "[" && statement.last() == Some(&"=");
-        let ends_list = matches!(word, "}" | "]" | ">") && open.pop() == Some(true);
-        open.extend(matches!(word, "{" | "[" | "<").then_some(is_list));
+        let ends_list = matches!(word, "}" | "]" | ">") && open.pop() == Some(LIST);
+        if matches!(word, "{" | "[" | "<") {
+            open.push(if is_list { LIST } else { word });
+        }
         if open.len() > BRACKETS_MAX {
             return Err(too_deep());
         }
-        start = if matches!(word, ";" | "{" | "}") { at + 1 } else { start };
+        if matches!(word, ";" | "{" | "}") && open.iter().all(|it| *it == "{") {
+            start = at + 1;
+        }
         let is_in_empty_oneof = |first| matches!(words[first..], ["oneof", _, "{", "}", ..]);
         let new = match (statement, word, rest) {
             _ if is_list => format!("{{ {LIST}: ["),

@@ -15,6 +15,7 @@ use super::{
     constant::{Constant, indented, lines, number, quoted},
     indexes::placeholder_for,
     options::Options,
+    relax::oneof_key,
     tree::{Scope, camel_case, imports_of, is_entry, messages_of, root_of},
 };
 use crate::Result;
@@ -188,7 +189,7 @@ impl Printer<'_> {
         let oneofs = self.sorted(oneofs, |it| it.1.first().map(|it| it.number()));
         let oneofs = oneofs.iter().filter_map(|(at, members)| {
             let name = message.oneof_decl.get(usize::try_from((*at)?).ok()?)?.name();
-            let sections = [self.statements(&scope.name_of(name)), fields(members)];
+            let sections = [self.statements(&scope.name_of(&oneof_key(name))), fields(members)];
             Some(block(&format!("oneof {name}"), &sections))
         });
         let reserved = message.reserved_range.iter();

@@ -27,6 +27,11 @@ pub(super) fn real_name(name: &str) -> &str {
     name.split(MARK).next().unwrap_or_default().trim_end_matches('.')
 }
 
+/// A `oneof` may have the name of one of its fields.
+pub(super) fn oneof_key(name: &str) -> String {
+    format!("{name}{MARK}oneof")
+}
+
 pub(super) fn type_name(kind: &Kind) -> String {
     match kind {
         Kind::Message(message) => format!(".{}", message.full_name()),
@@ -87,7 +92,10 @@ pub(super) fn relax(file: &FileDescriptorProto, has_similar_names: bool) -> File
 fn relax_message(message: &mut DescriptorProto) {
     let map_entry = Some(is_entry(message));
     message.options = Some(MessageOptions { map_entry, ..MessageOptions::default() });
-    message.oneof_decl.iter_mut().for_each(|it| it.options = None);
+    for oneof in &mut message.oneof_decl {
+        oneof.name = Some(oneof_key(oneof.name()));
+        oneof.options = None;
+    }
     message.extension_range.iter_mut().for_each(|it| it.options = None);
     let fields = &message.field;
     message
