@@ -286,7 +286,7 @@ impl Printer<'_> {
         let reserved = it.reserved_range.iter().map(|it| (it.start(), it.end()));
         let mut text =
             self.reserved(reserved, &it.reserved_name, i32::MAX) + &self.statements(name);
-        // The first value is the default in proto2, and the first name of a number is its usual one.
+        // In proto2 the first value is the default. The first name of a number is its usual one.
         let default = it.value.first().filter(|_| !self.is_proto3).map(|it| it.number());
         let values = self.sorted(&it.value, |it| match self.style {
             Style::Normal => (true, it.number(), it.name()),

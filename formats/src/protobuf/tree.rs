@@ -129,7 +129,10 @@ pub(super) fn is_entry(message: &DescriptorProto) -> bool {
 
 /// The value of a boolean option in a text.
 pub(super) fn flag(options: &[UninterpretedOption], name: &str) -> Option<bool> {
-    let is_named = |it: &&UninterpretedOption| matches!(&it.name[..], [only] if only.name_part == name && !only.is_extension);
+    let is_named = |it: &&UninterpretedOption| match &it.name[..] {
+        [only] => only.name_part == name && !only.is_extension,
+        _ => false,
+    };
     options.iter().rfind(is_named)?.identifier_value().parse().ok()
 }
 
