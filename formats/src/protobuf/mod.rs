@@ -21,7 +21,7 @@ use prost_reflect::prost_types::field_descriptor_proto::Type;
 pub(crate) use self::{codec::Codec, compare::compare};
 use self::{
     compile::{Compiled, compile},
-    indexes::{is_from_old_descriptor, is_placeholder, order_as_java},
+    indexes::{is_ambiguous, is_from_old_descriptor, is_placeholder, order_as_java},
     load::Form,
     printer::{Style, print},
     tree::{is_entry, messages_of},
@@ -68,8 +68,11 @@ pub(crate) fn validate(source: &Source) -> Result<()> {
 
 pub(crate) fn normalize(source: &Source) -> Result<String> {
     let mut schema = compile(source)?;
-    if matches!(schema.form, Form::Text) {
-        order_as_java(&mut schema.file);
+    match schema.form {
+        Form::Text => order_as_java(&mut schema.file),
+        // Its sender writes the indexes that it has, which the normal form would change.
+        Form::Descriptor(_) if is_ambiguous(&schema.file) => return print(&schema, Style::Plain),
+        _ => {}
     }
     print(&schema, Style::Normal)
 }

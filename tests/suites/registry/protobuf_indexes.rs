@@ -114,16 +114,18 @@ fn every_client_finds_the_message_that_follows_a_map() {
 }
 
 #[test]
-fn a_normalized_schema_counts_no_maps() {
+fn a_normalized_text_counts_no_maps_and_a_descriptor_keeps_its_indexes() {
     let (broker, registry) = start();
     for it in released()["schemas"].as_array().expect("a list") {
         let (subject, sent) = (text(&it["subject"]), schema(text(&it["sent"])));
         let plain = registry.register(subject, &sent);
         let register = format!("POST /subjects/{subject}/versions?normalize=true");
         let id = registry.done(&register, &sent)["id"].as_i64().expect("an ID");
-        assert_ne!(id, plain);
-        assert_all_clients_find(&registry, id, [0, 1]);
-        assert_eq!(decoded(&broker, &registry, subject, &(record(id, 0) + &record(id, 1))), BOTH);
+        assert_eq!(id == plain, subject == "descriptor");
+        let first = u8::from(subject == "descriptor");
+        assert_all_clients_find(&registry, id, [first, first + 1].map(usize::from));
+        let records = record(id, first) + &record(id, first + 1);
+        assert_eq!(decoded(&broker, &registry, subject, &records), BOTH);
         registry.done(&format!("PUT /config/{subject}"), &json!({"normalize": true}));
         assert_eq!(registry.register(subject, &sent), id);
     }

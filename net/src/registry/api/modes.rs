@@ -57,7 +57,7 @@ impl Call<'_> {
         let given = field(&self.request.body, "mode")?;
         let mode = given.map(|it| choose(&MODES, it, INVALID_MODE, "mode")).transpose()?;
         if mode == Some(FORWARD) && scope != GLOBAL {
-            let message = format!("Only the context {GLOBAL} can have the mode FORWARD.");
+            let message = "Forward mode only supported on global level";
             return Err(Error::new(INVALID_MODE, message).into());
         }
         if mode == Some(IMPORT) {
