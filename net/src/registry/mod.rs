@@ -3,7 +3,7 @@
 //! | part | contents |
 //! |---|---|
 //! | `error`, `subject` | refusals with Confluent's codes, and the names of subjects |
-//! | `contract`, `schema`, `spelling` | metadata and rules, one stored schema, and a scan of its words |
+//! | `contract`, `schema`, `spelling` | metadata and rules, one stored schema, and its words |
 //! | `record`, `store` | the topic's records, and the state that replaying them gives |
 //! | `keys` | the stored keys of encrypted fields |
 //! | `jobs`, `worker` | questions about a schema's text, and the process that answers them |

@@ -7,7 +7,8 @@ const SPELLINGS: [(&str, &[&str]); 4] = [
     (
         "AVRO",
         &[
-            r#"{"type":"record","name":"a.b.R","doc":"Zürich/1","fields":[{"name":"x","type":"int"}]}"#,
+            r#"{"type":"record","name":"a.b.R","doc":"Zürich/1",
+                "fields":[{"name":"x","type":"int"}]}"#,
             r#"{"fields":[{"order":"ascending","type":{"type":"int"},"name":"\u0078"}],
                 "name":"R","namespace":"a.b","aliases":[],"doc":"Z\u00fcrich\/1","type":"record"}"#,
         ],
