@@ -8,11 +8,13 @@ use crate::{Result, Step, number::Number, without_mark};
 /// The only key of an object that stands for a number which a `Value` cannot hold exactly.
 const NUMBER: &str = "\0number";
 
+/// The nesting that `serde_json` refuses.
+const DEPTH_MAX: usize = 128;
+const TOO_DEEP: &str = "the JSON nests deeper than 128 levels";
+
 fn explain(error: &serde_json::Error) -> String {
     match error.to_string() {
-        text if text.starts_with("recursion limit") => {
-            "the JSON nests deeper than 128 levels".into()
-        }
+        text if text.starts_with("recursion limit") => TOO_DEEP.into(),
         text => format!("this is not JSON: {text}"),
     }
 }
@@ -54,6 +56,52 @@ pub(crate) fn minify(text: &str) -> String {
     tokens(text).collect()
 }
 
+/// A JSON value whose children have become `T`.
+pub(crate) enum Piece<'a, T> {
+    /// A number, `true`, `false` or `null`, as it is written.
+    Word(&'a str),
+    String(String),
+    Array(Vec<T>),
+    /// In the order of the text, in which a key may repeat.
+    Object(Vec<(String, T)>),
+}
+
+/// What `build` makes of `text`, from its innermost values outwards.
+pub(crate) fn fold<T>(text: &str, build: &dyn Fn(Piece<'_, T>) -> Result<T>) -> Result<T> {
+    check(text)?;
+    let mut tokens = tokens(text).filter(|it| !matches!(*it, "," | ":"));
+    fold_from(tokens.next().unwrap_or_default(), &mut tokens, build, 1)
+}
+
+fn fold_from<'a, T>(
+    first: &'a str,
+    rest: &mut dyn Iterator<Item = &'a str>,
+    build: &dyn Fn(Piece<'_, T>) -> Result<T>,
+    depth: usize,
+) -> Result<T> {
+    let unquote = |token| serde_json::from_str::<String>(token).map_err(|it| explain(&it));
+    build(match first {
+        "[" | "{" if depth == DEPTH_MAX => return Err(TOO_DEEP.into()),
+        "[" => {
+            let mut items = Vec::new();
+            while let Some(token) = rest.next().filter(|it| *it != "]") {
+                items.push(fold_from(token, rest, build, depth + 1)?);
+            }
+            Piece::Array(items)
+        }
+        "{" => {
+            let mut members = Vec::new();
+            while let Some(key) = rest.next().filter(|it| *it != "}") {
+                let token = rest.next().unwrap_or_default();
+                members.push((unquote(key)?, fold_from(token, rest, build, depth + 1)?));
+            }
+            Piece::Object(members)
+        }
+        _ if first.starts_with('"') => Piece::String(unquote(first)?),
+        _ => Piece::Word(first),
+    })
+}
+
 /// Parses `text` after `replace` has rewritten each of its numbers.
 fn parse_replacing<'a>(
     text: &'a str,
@@ -83,14 +131,6 @@ pub(crate) fn parse_exactly(text: &str) -> Result<Value> {
     parse_replacing(text, |number| Ok(marked(number)))
 }
 
-/// As [`parse_exactly`], but equal numbers are equal values, however they are written.
-pub(crate) fn parse_for_comparison(text: &str) -> Result<Value> {
-    parse_replacing(text, |text| match Number::parse(text) {
-        Some(number) => Ok(marked(&number.to_string())),
-        None => Err(format!("the exponent of {text:.60} is out of range")),
-    })
-}
-
 /// The canonical text of a schema. `json` is its canonical form, whose numbers are rounded, so the
 /// exact numbers of its `text` follow, in the order of their keys.
 pub(crate) fn canonical(json: &Value, text: &str) -> Result<String> {
@@ -114,11 +154,6 @@ pub(crate) fn canonical(json: &Value, text: &str) -> Result<String> {
 pub(crate) fn children(value: &Value) -> impl Iterator<Item = &Value> {
     let members = value.as_object().into_iter().flat_map(|it| it.values());
     members.chain(value.as_array().into_iter().flatten())
-}
-
-/// `None` for a value that is no number.
-pub(crate) fn number(value: &Value) -> Option<Number> {
-    Number::parse(&number_text(value)?)
 }
 
 /// The digits of a number. `None` for any other value.

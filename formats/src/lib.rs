@@ -117,7 +117,7 @@ impl Source {
     fn formatted(&self, form: &str) -> Result<String> {
         match self.format()? {
             Format::Avro => avro::formatted(self, form),
-            Format::Json => json_schema::formatted(self, form),
+            Format::Json => json_schema::formatted(self),
             Format::Protobuf => protobuf::formatted(self, form),
         }
     }
@@ -139,14 +139,15 @@ impl Source {
         }
     }
 
-    /// Why a reader with this schema cannot read all that `writer` can write.
-    fn problems_reading(&self, writer: &Self) -> Result<Vec<String>> {
+    /// Why a reader with this schema cannot read all that `writer` can write. `is_lenient` is
+    /// Confluent's policy `LENIENT`, which concerns only JSON Schema.
+    fn problems_reading(&self, writer: &Self, is_lenient: bool) -> Result<Vec<String>> {
         if self.kind != writer.kind {
             return Ok(vec![format!("the type is {}, and the data is {}", self.kind, writer.kind)]);
         }
         let mut problems = match self.format()? {
             Format::Avro => avro::compare(self, writer),
-            Format::Json => json_schema::compare(self, writer),
+            Format::Json => json_schema::compare(self, writer, is_lenient),
             Format::Protobuf => protobuf::compare(self, writer),
         }?;
         problems.truncate(PROBLEMS_MAX);

@@ -1,6 +1,6 @@
 //! JSON numbers with all their digits.
 
-use std::{cmp::Ordering, fmt, ops::Neg};
+use std::{cmp::Ordering, fmt, ops::Neg, str::FromStr};
 
 use num_bigint::BigUint;
 
@@ -8,7 +8,7 @@ use num_bigint::BigUint;
 const ZEROS_MAX: usize = 30;
 
 /// `digits` times ten to the power of `exponent`. Equal numbers have equal fields.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(crate) struct Number {
     is_negative: bool,
     /// Without leading and trailing zeros, so zero has none.
@@ -42,6 +42,23 @@ impl Number {
 
     pub(crate) fn is_integer(&self) -> bool {
         self.exponent >= 0
+    }
+
+    /// The nearest `T`. `None` if `T` is an integer type that cannot hold it.
+    pub(crate) fn to<T: FromStr>(&self) -> Option<T> {
+        self.to_string().parse().ok()
+    }
+
+    /// Itself if it is an integer, and else the integer that has its digits.
+    pub(crate) fn without_point(&self) -> Self {
+        Self { exponent: self.exponent.max(0), ..self.clone() }
+    }
+
+    /// `None` if the product's exponent needs more than 32 bits.
+    pub(crate) fn times(&self, other: &Self) -> Option<Self> {
+        let [one, two] = [self, other].map(|it| it.digits.parse::<BigUint>().unwrap_or_default());
+        let sign = if self.is_negative == other.is_negative { "" } else { "-" };
+        Self::parse(&format!("{sign}{}e{}", one * two, self.exponent + other.exponent))
     }
 
     pub(crate) fn is_multiple_of(&self, step: &Self) -> bool {

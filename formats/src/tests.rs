@@ -23,7 +23,7 @@ fn canonical(source: &Source) -> String {
 /// `named` is a word of the refusal, or empty if `reader` can read `writer`.
 #[track_caller]
 fn assert_reads(reader: &Source, writer: &Source, named: &str) {
-    let problems = reader.problems_reading(writer).expect("two schemas").join("; ");
+    let problems = reader.problems_reading(writer, false).expect("two schemas").join("; ");
     assert_eq!(problems.is_empty(), named.is_empty(), "{}: {problems}", reader.text);
     assert!(problems.contains(named), "{problems}");
 }

@@ -51,7 +51,8 @@ fn run(job: &Job, codecs: &mut Vec<(Source, Codec)>) -> Result<Value> {
         }
         ("validate", [schema]) => schema.validate().map(|()| json!({})),
         ("compare", [reader, writer]) => {
-            Ok(json!({ "problems": reader.problems_reading(writer)? }))
+            let is_lenient = job.data.split(',').any(|it| it == "lenient");
+            Ok(json!({ "problems": reader.problems_reading(writer, is_lenient)? }))
         }
         ("fields", [schema]) => Ok(json!({ "words": crate::fields::of(schema)? })),
         ("decode", [schema]) => {

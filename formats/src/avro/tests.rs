@@ -21,7 +21,7 @@ fn canonical(source: &Source) -> String {
 }
 
 fn problems(reader: &Source, writer: &Source) -> String {
-    reader.problems_reading(writer).expect("two schemas").join("; ")
+    reader.problems_reading(writer, false).expect("two schemas").join("; ")
 }
 
 #[test]

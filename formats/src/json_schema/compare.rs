@@ -1,340 +1,437 @@
 //! Whether a reader accepts every value that a writer allows.
 //!
-//! Each keyword of the reader must follow from the writer. A change that cannot be proven safe is
-//! refused. Keywords that no draft defines constrain nothing.
+//! Each rule of the reader is a goal, which must follow from a [`Case`] of the writer. If it does
+//! not, the case must be impossible, or the goal must follow from each of its alternatives. A
+//! change is refused unless that is proven, so giving up is always safe.
 
-use std::collections::{BTreeSet, HashMap, HashSet};
-
-use serde_json::Value;
+use std::{borrow::Cow, collections::HashMap, mem};
 
 use super::{
-    documents::{Documents, Node},
-    shape::{Shape, bound_of, item_of, prefix_of, size_of_keyword, types_of, values_of},
+    case::{Case, KINDS},
+    merge::merge,
+    problem::{at, keyword, type_names},
+    read::{Purpose, read},
+    rules::{FALSE, Id, Rule, Rules, Side, TRUE},
+    validate::Validator,
+    value::{ARRAY, FRACTION, Json, NUMBER, OBJECT, STRING, Types},
 };
-use crate::{
-    PROBLEMS_MAX, Result, Source,
-    json_text::{children, number, number_text},
-    number::Number,
-};
+use crate::{PROBLEMS_MAX, Result, Source, number::Number};
 
-/// The keywords that limit a size, with the type that they are about.
-const SIZES: [(&str, &str); 6] = [
-    ("minLength", "string"),
-    ("maxLength", "string"),
-    ("minItems", "array"),
-    ("maxItems", "array"),
-    ("minProperties", "object"),
-    ("maxProperties", "object"),
-];
+/// The work of one comparison. A step is about the check of one keyword against one value.
+const STEPS_MAX: usize = 10_000_000;
 
-/// The keywords that can only stay or go, with their type if they have one. Those of one entry
-/// depend on each other.
-const OPAQUE: [(&[&str], Option<&str>); 11] = [
-    (&["pattern"], Some("string")),
-    (&["format"], Some("string")),
-    (&["contains", "minContains", "maxContains"], Some("array")),
-    (&["propertyNames"], Some("object")),
-    (&["dependencies"], Some("object")),
-    (&["dependentRequired"], Some("object")),
-    (&["dependentSchemas"], Some("object")),
-    (&["not"], None),
-    (&["if", "then", "else"], None),
-    (&["$dynamicRef"], None),
-    (&["$recursiveRef"], None),
-];
+/// The steps of one goal, beside those for the size of its case.
+const GOAL_STEPS: usize = 8;
+
+/// The goals that may be inside each other.
+const DEPTH_MAX: usize = 2_000;
+
+/// From this depth, the claims about properties and items are proven later, from the top.
+const POSTPONING_DEPTH: usize = DEPTH_MAX * 3 / 4;
+
+/// After so many steps, the first problem is enough.
+const THOROUGH_STEPS: usize = STEPS_MAX / 20;
+
+const TOO_COMPLEX: &str = "the change is too complex to compare: make it in smaller steps, or \
+                           set the subject's compatibility to NONE for it";
 
 const OPEN: &str = "is constrained, but the data may have any value there, as it may in an object \
                     without \"additionalProperties\": false";
 
-/// These depend on all other keywords of their schema.
-const UNEVALUATED: [&str; 2] = ["unevaluatedProperties", "unevaluatedItems"];
-
-pub(crate) fn compare(reader: &Source, writer: &Source) -> Result<Vec<String>> {
-    let (reader, writer) = (Documents::exact(reader)?, Documents::exact(writer)?);
-    Check::default().accepts(reader.root(), &Shape::of([writer.root()])?, "")
-}
-
-type Problems = Vec<String>;
-
-/// The keys of a reader and a writer.
-type Pair = (usize, Vec<usize>);
-
-#[derive(Default)]
-struct Check {
-    /// The comparisons that have failed.
-    failed: HashMap<Pair, Problems>,
-    /// Those that have passed or are in progress, which ends recursion.
-    passed: HashSet<Pair>,
-    /// The same in their order. A failure voids the later ones, which may have relied on it.
-    order: Vec<Pair>,
-}
-
-fn at(path: &str, problem: &str) -> String {
-    match path {
-        "" => format!("the schema {problem}"),
-        _ => format!("the field '{path}' {problem}"),
+pub(crate) fn compare(reader: &Source, writer: &Source, is_lenient: bool) -> Result<Vec<String>> {
+    match problems(reader, writer, Purpose::Comparison)? {
+        strict if strict.is_empty() || !is_lenient => Ok(strict),
+        _ => problems(reader, writer, Purpose::LenientComparison),
     }
 }
 
-fn below(path: &str, name: &str) -> String {
-    if path.is_empty() { name.to_owned() } else { format!("{path}.{name}") }
-}
-
-/// Whether two values are equal, and so is what their references name.
-fn is_same(one: Node<'_>, other: Node<'_>) -> bool {
-    let (mut pending, mut seen) = (vec![(one, other)], HashSet::new());
-    while let Some((one, other)) = pending.pop() {
-        if !seen.insert((one.address(), other.address())) {
-            continue;
-        }
-        match (one.value, other.value) {
-            (Value::Object(left), Value::Object(right)) if left.keys().eq(right.keys()) => {}
-            (Value::Array(left), Value::Array(right)) if left.len() == right.len() => {}
-            (left, right) if left == right => {}
-            _ => return false,
-        }
-        let pairs = children(one.value).zip(children(other.value));
-        pending.extend(pairs.map(|it| (one.at(it.0), other.at(it.1))));
-        if let (Ok(Some(left)), Ok(Some(right))) = (one.target(), other.target()) {
-            pending.push((left, right));
-        }
-    }
-    true
-}
-
-impl Check {
-    fn accepts(&mut self, reader: Node<'_>, writer: &Shape<'_>, path: &str) -> Result<Problems> {
-        let key = (reader.address(), writer.key());
-        if self.failed.contains_key(&key) || !self.passed.insert(key.clone()) {
-            return Ok(self.failed.get(&key).cloned().unwrap_or_default());
-        }
-        let before = self.order.len();
-        self.order.push(key.clone());
-        let mut problems = self.compare(reader, writer, path)?;
-        problems.dedup();
-        problems.truncate(PROBLEMS_MAX);
-        if !problems.is_empty() {
-            self.order.drain(before..).for_each(|it| _ = self.passed.remove(&it));
-            self.failed.insert(key, problems.clone());
-        }
-        Ok(problems)
-    }
-
-    fn compare(&mut self, reader: Node<'_>, writer: &Shape<'_>, path: &str) -> Result<Problems> {
-        let mut problems = Problems::new();
-        if writer.parts().iter().any(|it| is_same(reader, *it)) {
-            return Ok(problems);
-        }
-        if let Some(alternatives) = writer.alternatives()? {
-            for alternative in &alternatives {
-                problems.extend(self.accepts(reader, alternative, path)?);
-            }
-        } else if !writer.types().is_empty() {
-            for part in Shape::of([reader])?.parts() {
-                problems.extend(self.keywords(*part, writer, path)?);
-            }
-        }
-        Ok(problems)
-    }
-
-    /// Checks the keywords of one part of the reader, against a writer without alternatives.
-    fn keywords(&mut self, reader: Node<'_>, writer: &Shape<'_>, path: &str) -> Result<Problems> {
-        let types = writer.types();
-        let refused = &types - &types_of(reader);
-        if !refused.is_empty() {
-            let is_open = writer.parts().iter().all(|it| {
-                *it.value == true || it.value.as_object().is_some_and(|it| it.is_empty())
-            });
-            let problem = match (*reader.value == false, is_open) {
-                (true, _) => "is not allowed, and the data may have it".to_owned(),
-                (_, true) => OPEN.to_owned(),
-                _ => format!("does not allow the type {}", Vec::from_iter(refused).join(" or ")),
-            };
-            return Ok(vec![at(path, &problem)]);
-        }
-        let mut problems = Vec::from_iter(limits(reader, writer).iter().map(|it| at(path, it)));
-        if types.contains("object") {
-            problems.extend(self.properties(reader, writer, path)?);
-        }
-        if types.contains("array") {
-            let longest =
-                writer.parts().iter().chain([&reader]).map(|it| prefix_of(*it).len()).max();
-            for index in 0..=longest.unwrap_or(0) {
-                let Some(item) = item_of(reader, index) else { continue };
-                problems.extend(self.accepts(item, &writer.item(index)?, &format!("{path}[]"))?);
-            }
-        }
-        for keyword in ["anyOf", "oneOf"].into_iter().filter(|it| reader.get(it).is_some()) {
-            for typed in writer.by_type() {
-                problems.extend(self.choice(&reader.list(keyword), keyword, &typed, path)?);
-            }
-        }
-        Ok(problems)
-    }
-
-    fn properties(&mut self, reader: Node<'_>, writer: &Shape<'_>, path: &str) -> Result<Problems> {
-        let (mut problems, required) = (Problems::new(), writer.required());
-        for name in reader.list("required").iter().filter_map(|it| it.value.as_str()) {
-            if !required.contains(name) {
-                problems.push(at(&below(path, name), "is required, and the data may lack it"));
-            }
-        }
-        let rest = reader.get("additionalProperties");
-        let names = writer.parts().iter().chain([&reader]).flat_map(|it| it.names("properties"));
-        for name in BTreeSet::from_iter(names) {
-            let Some(own) = reader.get("properties").and_then(|it| it.get(name)).or(rest) else {
-                continue;
-            };
-            problems.extend(self.accepts(
-                own,
-                &writer.property(Some(name))?,
-                &below(path, name),
-            )?);
-        }
-        let patterns = reader.names("patternProperties");
-        let twin = writer.parts().iter().find(|it| it.names("patternProperties") == patterns);
-        for pattern in &patterns {
-            let Some(own) = reader.get("patternProperties").and_then(|it| it.get(pattern)) else {
-                continue;
-            };
-            let written =
-                writer.parts().iter().filter_map(|it| it.get("patternProperties")?.get(pattern));
-            problems.extend(self.accepts(own, &Shape::of(written)?, &below(path, pattern))?);
-        }
-        if let Some(rest) = rest {
-            let others = match twin.filter(|_| !patterns.is_empty()) {
-                Some(twin) => Shape::of(twin.get("additionalProperties"))?,
-                None => writer.property(None)?,
-            };
-            problems.extend(self.accepts(rest, &others, &below(path, "*"))?);
-        }
-        Ok(problems)
-    }
-
-    /// One of `branches` must accept the writer, which has one type. In a `oneOf`, no other may.
-    fn choice(
-        &mut self,
-        branches: &[Node<'_>],
-        keyword: &str,
-        writer: &Shape<'_>,
-        path: &str,
-    ) -> Result<Problems> {
-        let mut possible = Vec::new();
-        for branch in branches {
-            let shape = Shape::of([*branch])?;
-            if !are_disjoint(&shape, writer)? && !self.is_excluded(&shape, writer)? {
-                possible.push(*branch);
-            }
-        }
-        if keyword == "oneOf" && possible.len() > 1 {
-            return Ok(vec![at(
-                path,
-                "has several branches of oneOf that the same value may match",
-            )]);
-        }
-        let mut first = None;
-        for branch in possible {
-            let problems = self.accepts(branch, writer, path)?;
-            if problems.is_empty() {
-                return Ok(problems);
-            }
-            first.get_or_insert(problems);
-        }
-        let types = Vec::from_iter(writer.types()).join(" or ");
-        Ok(first.unwrap_or_else(|| {
-            vec![at(path, &format!("has no branch of {keyword} for the data's {types}"))]
-        }))
-    }
-
-    /// Whether the writer's own `oneOf` has ruled out all values of `branch`.
-    fn is_excluded(&mut self, branch: &Shape<'_>, writer: &Shape<'_>) -> Result<bool> {
-        for other in writer.excluded() {
-            if self.accepts(*other, branch, "")?.is_empty() {
-                return Ok(true);
-            }
-        }
-        Ok(false)
-    }
-}
-
-/// Whether no value can have both shapes, by their types, their values or a required property.
-fn are_disjoint(one: &Shape<'_>, other: &Shape<'_>) -> Result<bool> {
-    let differ = |one: &Shape<'_>, other: &Shape<'_>| {
-        let values = one.values().zip(other.values());
-        one.types().is_disjoint(&other.types())
-            || values.is_some_and(|(one, other)| one.iter().all(|it| !other.contains(it)))
+fn problems(reader: &Source, writer: &Source, purpose: Purpose) -> Result<Vec<String>> {
+    let mut rules = Rules::new();
+    let reader = read(reader, &mut rules, purpose)?;
+    let writer = read(writer, &mut rules, purpose)?;
+    let merged = merge(&mut rules);
+    let mut prover = Prover {
+        rules: &rules,
+        validator: Validator::new(&rules, STEPS_MAX),
+        is_lenient: purpose == Purpose::LenientComparison,
+        is_probing: false,
+        depth: 0,
+        claims: HashMap::new(),
+        proven: Vec::new(),
+        postponed: Vec::new(),
     };
-    if &one.types() & &other.types() == ["object"].into() {
-        for name in one.required().union(&other.required()) {
-            if differ(&one.property(Some(name))?, &other.property(Some(name))?) {
-                return Ok(true);
-            }
-        }
+    let problems = prover.settle(merged[writer], merged[reader]);
+    if !problems.is_empty() && prover.validator.steps_left() == 0 {
+        return Ok(vec![TOO_COMPLEX.to_owned()]);
     }
-    Ok(differ(one, other))
+    Ok(problems.iter().map(|it| it.explain(&rules)).collect())
 }
 
-/// The reader's constraints on the value itself that do not follow from the writer.
-fn limits(reader: Node<'_>, writer: &Shape<'_>) -> Problems {
-    let (types, mut problems) = (writer.types(), Problems::new());
-    let mut narrower = |keyword: &str| problems.push(format!("has a new or stricter {keyword}"));
-    if types.contains("integer") || types.contains("number") {
-        for keyword in ["minimum", "maximum"] {
-            if bound_of(reader, keyword) > writer.bound(keyword) {
-                narrower(keyword);
-            }
-        }
-        let steps = writer.parts().iter().filter_map(|it| number(&it.value["multipleOf"]));
-        let mut steps = steps.chain((!types.contains("number")).then(Number::one));
-        let own = number(&reader.value["multipleOf"]);
-        if own.is_some_and(|own| !steps.any(|it| it.is_multiple_of(&own))) {
-            narrower("multipleOf");
-        }
-    }
-    for (keyword, _) in SIZES.iter().filter(|it| types.contains(it.1)) {
-        let Some(own) = size_of_keyword(reader, keyword) else { continue };
-        let written = writer.limit(keyword);
-        if if keyword.starts_with("min") { own > written } else { own < written } {
-            narrower(keyword);
-        }
-    }
-    let is_unique = |it: &Node<'_>| it.value["uniqueItems"] == true;
-    if types.contains("array") && is_unique(&reader) && !writer.parts().iter().any(is_unique) {
-        narrower("uniqueItems");
-    }
-    match (values_of(reader), writer.values()) {
-        (None, _) => {}
-        (Some(own), None) if types == ["null"].into() && own.contains(&&Value::Null) => {}
-        (Some(_), None) => narrower("enum"),
-        (Some(own), Some(written)) => {
-            let missing = written.iter().find(|it| !own.contains(it));
-            let missing = missing.map(|it| number_text(it).unwrap_or_else(|| it.to_string()));
-            problems.extend(missing.map(|it| format!("does not allow the value {it:.60}")));
-        }
-    }
-    problems.extend(
-        changed(reader, writer)
-            .map(|it| format!("has a new or changed {it}, which cannot be compared")),
-    );
-    problems
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Why<'a> {
+    Rule(Id),
+    Types(Types),
+    Value(&'a Json),
+    /// The writer allows anything.
+    Open,
+    /// Several branches of a `oneOf` may match.
+    Overlap,
+    Limit,
 }
 
-/// A keyword of the reader that can only be compared for equality, and that the writer lacks.
-fn changed(reader: Node<'_>, writer: &Shape<'_>) -> Option<&'static str> {
-    let types = writer.types();
-    for (keywords, _) in OPAQUE.iter().filter(|it| it.1.is_none_or(|kind| types.contains(kind))) {
-        let has_same = |part: &Node<'_>| {
-            keywords.iter().all(|keyword| match (reader.get(keyword), part.get(keyword)) {
-                (Some(own), Some(written)) => is_same(own, written),
-                (own, written) => own.is_none() && written.is_none(),
-            })
+#[derive(Clone, PartialEq)]
+pub(super) struct Problem<'a> {
+    pub(super) path: String,
+    pub(super) why: Why<'a>,
+}
+
+/// It is empty for a proof.
+pub(super) type Problems<'a> = Vec<Problem<'a>>;
+
+pub(super) fn unless(is_proven: bool, why: Why<'_>) -> Problems<'_> {
+    if is_proven { Vec::new() } else { vec![Problem { path: String::new(), why }] }
+}
+
+impl Problem<'_> {
+    fn explain(&self, rules: &Rules) -> String {
+        let mut path = self.path.clone();
+        let clause = match self.why {
+            Why::Rule(FALSE) => "is not allowed, and the data may have it".to_owned(),
+            Why::Rule(id) => match &rules[id] {
+                Rule::Required { name, .. } => {
+                    path.extend([".", name]);
+                    "is required, and the data may lack it".to_owned()
+                }
+                rule => format!("has a new or stricter {}", keyword(rules, rule)),
+            },
+            Why::Types(types) => format!("does not allow the type {}", type_names(types)),
+            Why::Value(value) => format!("does not allow the value {value:.60}"),
+            Why::Open => OPEN.to_owned(),
+            Why::Overlap => "has several branches of oneOf that the same value may match".into(),
+            Why::Limit => return TOO_COMPLEX.to_owned(),
         };
-        if reader.get(keywords[0]).is_some() && !writer.parts().iter().any(has_same) {
-            return Some(keywords[0]);
+        at("the schema", &path, &clause)
+    }
+}
+
+/// That a value which keeps these rules also keeps the goal, and whether that is meant leniently.
+type Claim = (Vec<Id>, Id, bool);
+
+enum Standing<'a> {
+    /// Its proof is in progress. That may rely on it for smaller values, which ends recursion.
+    Assumed {
+        is_used: bool,
+    },
+    Settled(Problems<'a>),
+}
+
+pub(super) struct Prover<'a> {
+    pub(super) rules: &'a Rules,
+    /// It also counts the steps.
+    pub(super) validator: Validator<'a>,
+    pub(super) is_lenient: bool,
+    /// Whether the first problem is enough.
+    is_probing: bool,
+    depth: usize,
+    claims: HashMap<Claim, Standing<'a>>,
+    /// In their order. If an assumption fails, it voids those that were proven under it.
+    proven: Vec<Claim>,
+    /// They are assumed until then.
+    postponed: Vec<Claim>,
+}
+
+impl<'a> Prover<'a> {
+    fn settle(&mut self, writer: Id, reader: Id) -> Problems<'a> {
+        let mut problems = self.descend(vec![writer], reader);
+        while problems.is_empty()
+            && let Some(claim) = self.postponed.pop()
+        {
+            let was_lenient = mem::replace(&mut self.is_lenient, claim.2);
+            // Every proof so far may rely on it.
+            let has_failed = !self.attempt(claim, 0).is_empty();
+            self.is_lenient = was_lenient;
+            if has_failed {
+                problems = self.descend(vec![writer], reader);
+            }
+        }
+        problems
+    }
+
+    /// The problems of all `items`.
+    pub(super) fn each<T>(
+        &mut self,
+        items: impl IntoIterator<Item = T>,
+        mut check: impl FnMut(&mut Self, T) -> Problems<'a>,
+    ) -> Problems<'a> {
+        let mut problems = Problems::new();
+        for item in items {
+            let mut own = check(self, item);
+            own.retain(|it| !problems.contains(it));
+            problems.append(&mut own);
+            let is_thorough = STEPS_MAX - self.validator.steps_left() < THOROUGH_STEPS;
+            if problems.len() >= if is_thorough && !self.is_probing { PROBLEMS_MAX } else { 1 } {
+                break;
+            }
+        }
+        problems.truncate(PROBLEMS_MAX);
+        problems
+    }
+
+    fn succeeds(&mut self, attempt: impl FnOnce(&mut Self) -> Problems<'a>) -> bool {
+        let was_probing = mem::replace(&mut self.is_probing, true);
+        let problems = attempt(self);
+        self.is_probing = was_probing;
+        problems.is_empty()
+    }
+
+    /// As `succeeds`, and never lenient, for a fact that other proofs build on.
+    pub(super) fn is_certain(&mut self, attempt: impl FnOnce(&mut Self) -> Problems<'a>) -> bool {
+        let was_lenient = mem::replace(&mut self.is_lenient, false);
+        let is_proven = self.succeeds(attempt);
+        self.is_lenient = was_lenient;
+        is_proven
+    }
+
+    /// Runs `work` on a part of a proof, unless that exceeds a limit.
+    pub(super) fn nested(
+        &mut self,
+        case: &Case<'a>,
+        work: impl FnOnce(&mut Self) -> Problems<'a>,
+    ) -> Problems<'a> {
+        let steps = GOAL_STEPS + (case.kept.len() + case.broken.len()) / GOAL_STEPS;
+        // Excessive depth ends the comparison, because only the limit could explain its result.
+        if !self.validator.spend(if self.depth == DEPTH_MAX { STEPS_MAX } else { steps }) {
+            return unless(false, Why::Limit);
+        }
+        self.depth += 1;
+        let problems = work(self);
+        self.depth -= 1;
+        problems
+    }
+
+    /// Proves `goal` for a record, a property or an item that keeps the rules `given`.
+    pub(super) fn descend(&mut self, mut given: Vec<Id>, goal: Id) -> Problems<'a> {
+        if goal == TRUE || given.contains(&goal) || given.contains(&FALSE) {
+            return Problems::new();
+        }
+        given.retain(|it| *it != TRUE);
+        given.sort_unstable();
+        given.dedup();
+        self.validator.spend(GOAL_STEPS);
+        let claim = (given, goal, self.is_lenient);
+        match self.claims.get_mut(&claim) {
+            Some(Standing::Settled(problems)) => return problems.clone(),
+            Some(Standing::Assumed { is_used }) => {
+                *is_used = true;
+                return Problems::new();
+            }
+            None => {}
+        }
+        let is_postponed = self.depth >= POSTPONING_DEPTH;
+        self.claims.insert(claim.clone(), Standing::Assumed { is_used: is_postponed });
+        if is_postponed {
+            self.postponed.push(claim);
+            return Problems::new();
+        }
+        self.attempt(claim, self.proven.len())
+    }
+
+    /// Settles an assumed claim, on which the proofs from the index `before` may rely.
+    fn attempt(&mut self, claim: Claim, before: usize) -> Problems<'a> {
+        let problems = self.prove(&Case::of(self.rules, &claim.0), claim.1);
+        let earlier = self.claims.insert(claim.clone(), Standing::Settled(problems.clone()));
+        if problems.is_empty() {
+            self.proven.push(claim);
+        } else if matches!(earlier, Some(Standing::Assumed { is_used: true })) {
+            self.proven.drain(before..).for_each(|it| _ = self.claims.remove(&it));
+        }
+        problems
+    }
+
+    pub(super) fn prove(&mut self, case: &Case<'a>, goal: Id) -> Problems<'a> {
+        let rule = &self.rules[goal];
+        if case.keeps(goal) || case.types & rule.scope() == 0 {
+            return Problems::new();
+        }
+        self.nested(case, |this| match rule {
+            Rule::All(parts) => this.each(parts, |this, part| this.prove(case, *part)),
+            Rule::Unevaluated(rule) if !case.keeps(rule.beside) => {
+                let problems = this.prove(case, rule.beside);
+                if problems.is_empty() {
+                    this.prove(&case.knowing(rule.beside), goal)
+                } else {
+                    problems
+                }
+            }
+            _ => this.search(&case.within(rule.scope()), goal, true),
+        })
+    }
+
+    /// Splits the case until `goal` follows from each part. To split on the choices in every
+    /// combination can take exponential time, so it may first try each of them alone.
+    fn search(&mut self, case: &Case<'a>, goal: Id, tries_each: bool) -> Problems<'a> {
+        let problems = self.follows(case, goal);
+        if problems.is_empty() || self.is_impossible(case) {
+            return Problems::new();
+        }
+        if case.listed().is_some() {
+            return problems;
+        }
+        self.nested(case, |this| {
+            for choice in case.choices.iter().filter(|_| tries_each && case.choices.len() > 1) {
+                let mut alone = case.clone();
+                alone.choices = vec![*choice];
+                if this.succeeds(|this| this.search(&alone, goal, false)) {
+                    return Problems::new();
+                }
+            }
+            let mut parts = case.split().peekable();
+            if parts.peek().is_none() {
+                return problems;
+            }
+            let tries_each = tries_each && case.choices.len() == 1;
+            let mut results = parts.map(|it| this.search(&it, goal, tries_each));
+            results.find(|it| !it.is_empty()).unwrap_or_default()
+        })
+    }
+
+    /// Proves `goal` without splitting the case.
+    pub(super) fn follows(&mut self, case: &Case<'a>, goal: Id) -> Problems<'a> {
+        let rule = &self.rules[goal];
+        if case.keeps(goal) || case.types & rule.scope() == 0 {
+            return Problems::new();
+        }
+        self.nested(case, |this| match (case.listed(), rule) {
+            (Some(values), _) => this.values(case, values, goal),
+            (_, Rule::All(parts)) => this.each(parts, |this, part| this.follows(case, *part)),
+            (_, Rule::AnyOf(branches) | Rule::OneOf(branches)) => this.choice(case, goal, branches),
+            (_, Rule::If([condition, then, otherwise])) => {
+                this.each([(true, *then), (false, *otherwise)], |this, (is_met, goal)| match goal {
+                    TRUE => Problems::new(),
+                    _ => this.prove(&case.assuming(*condition, is_met), goal),
+                })
+            }
+            (_, Rule::Types(types)) if *types != 0 => {
+                unless(false, Why::Types(case.types & !types))
+            }
+            (_, Rule::Properties(rule)) => this.properties(case, rule),
+            (_, Rule::Items(first, rest)) => this.items(case, first, *rest),
+            (_, Rule::Unevaluated(rule)) => this.unevaluated(case, *rule),
+            _ => unless(this.is_implied(case, rule), Why::Rule(goal)),
+        })
+    }
+
+    fn is_implied(&mut self, case: &Case<'a>, goal: &Rule) -> bool {
+        match goal {
+            Rule::Not(inner) => self.excludes(case, *inner),
+            Rule::Bound(side, bound) => case.bound(*side).is_some_and(|it| it >= *bound),
+            Rule::MultipleOf(step) => {
+                let divides =
+                    |it: &Rule| matches!(it, Rule::MultipleOf(it) if it.is_multiple_of(step));
+                case.kept_rules().any(divides)
+                    || case.types & FRACTION == 0 && Number::one().is_multiple_of(step)
+            }
+            Rule::Size(Side::Lower, kind, least) => case.sizes(*kind).0 >= *least,
+            Rule::Size(Side::Upper, kind, most) => self.largest(case, *kind) <= *most,
+            Rule::Unique => self.largest(case, ARRAY) <= 1,
+            Rule::Contains(rule) => self.contains(case, *rule),
+            Rule::Names(rule) => self.names(case, *rule),
+            Rule::Required { name, has_default } => {
+                *has_default && self.is_lenient || case.required().any(|it| it == name)
+            }
+            _ => false,
         }
     }
-    let is_kept = || writer.parts().iter().any(|it| is_same(reader, *it));
-    UNEVALUATED
-        .into_iter()
-        .find(|it| reader.get(it).is_some_and(|it| *it.value != true) && !is_kept())
+
+    /// The listed `value` with the spellings that the case allows. `None` if it allows none.
+    fn spelled<'v>(case: &Case<'a>, value: &'v Json) -> Option<Cow<'v, Json>> {
+        (case.types & value.types() != 0).then(|| match value {
+            Json::Number(number, types) if types & !case.types != 0 => {
+                Cow::Owned(Json::Number(number.clone(), types & case.types))
+            }
+            _ => Cow::Borrowed(value),
+        })
+    }
+
+    fn may_be(&self, case: &Case<'a>, value: &Json) -> bool {
+        let verdict = |id: &Id| self.validator.verdict(*id, value);
+        let mut kept = case.kept.iter().filter(|it| !matches!(self.rules[**it], Rule::All(_)));
+        kept.all(|it| verdict(it) != Some(false))
+            && case.broken.iter().all(|it| verdict(it) != Some(true))
+    }
+
+    fn values(&self, case: &Case<'a>, values: &'a [Json], goal: Id) -> Problems<'a> {
+        let is_lost = |it: Cow<'_, Json>| {
+            self.validator.verdict(goal, &it) != Some(true) && self.may_be(case, &it)
+        };
+        let lost = values.iter().find(|it| Self::spelled(case, it).is_some_and(is_lost));
+        let why = |value| if goal == FALSE { Why::Rule(goal) } else { Why::Value(value) };
+        lost.map(|it| unless(false, why(it))).unwrap_or_default()
+    }
+
+    /// One of `branches` must follow. In a `oneOf`, the others must be excluded.
+    fn choice(&mut self, case: &Case<'a>, goal: Id, branches: &[Id]) -> Problems<'a> {
+        let chosen = branches.iter().position(|it| case.keeps(*it)).or_else(|| {
+            let mut follows = |id| self.succeeds(|this| this.follows(case, id));
+            branches.iter().position(|it| !case.breaks(*it) && follows(*it))
+        });
+        if let Some(chosen) = chosen {
+            let is_exclusive = matches!(self.rules[goal], Rule::OneOf(_)) && !self.is_lenient;
+            let mut others = branches.iter().enumerate().filter(|it| it.0 != chosen);
+            return unless(
+                !is_exclusive || others.all(|it| self.excludes(case, *it.1)),
+                Why::Overlap,
+            );
+        }
+        // The first branch that is not excluded explains most.
+        let is_final = case.choices.is_empty() && !self.is_probing;
+        let nearest = branches.iter().find(|it| is_final && !self.excludes(case, **it));
+        let problems = nearest.map(|it| self.follows(case, *it)).filter(|it| !it.is_empty());
+        problems.unwrap_or_else(|| unless(false, Why::Rule(goal)))
+    }
+
+    /// Whether the value certainly breaks the rule `id`.
+    pub(super) fn excludes(&mut self, case: &Case<'a>, id: Id) -> bool {
+        case.breaks(id) || self.is_certain(|this| this.prove(&case.assuming(id, true), FALSE))
+    }
+
+    /// Whether no value fits the case, as far as that shows without splitting it.
+    fn is_impossible(&mut self, case: &Case<'a>) -> bool {
+        if let Some(values) = case.listed() {
+            return self.values(case, values, FALSE).is_empty();
+        }
+        let possible =
+            KINDS.into_iter().filter(|it| case.types & it != 0 && !self.clashes(case, *it));
+        let types = possible.fold(0, |all, it| all | it);
+        if types == 0 || case.doubts.is_empty() {
+            return types == 0;
+        }
+        let mut plain = case.within(types);
+        let doubts = mem::take(&mut plain.doubts);
+        doubts.into_iter().any(|it| self.is_certain(|this| this.follows(&plain, it)))
+    }
+
+    /// Whether the rules for the type `kind` contradict each other.
+    fn clashes(&mut self, case: &Case<'a>, kind: Types) -> bool {
+        let (least, most) = case.sizes(kind);
+        match kind {
+            _ if least > most => true,
+            NUMBER => {
+                let bounds = case.bound(Side::Lower).zip(case.bound(Side::Upper));
+                bounds.is_some_and(|(low, high)| (low.0, low.1 || high.1) > (-high.0, false))
+            }
+            STRING => {
+                let patterns = Vec::from_iter(case.kept_rules().filter_map(|rule| match rule {
+                    Rule::Pattern(id) => Some(&self.rules.patterns[*id]),
+                    _ => None,
+                }));
+                patterns
+                    .split_first()
+                    .is_some_and(|(one, rest)| rest.iter().any(|it| one.excludes(it)))
+            }
+            OBJECT if case.required().any(|it| self.lacks(case, it)) => true,
+            ARRAY | OBJECT => least > 0 && least > self.largest(case, kind),
+            _ => false,
+        }
+    }
 }

@@ -1,157 +1,170 @@
 //! Records for a JSON schema, for load tests. They follow the common keywords, and the caller
 //! validates them, because a keyword such as `not` can refuse any of them.
 
+use std::collections::BTreeMap;
+
 use jiff::Timestamp;
 use regex_syntax::hir::{Class, Hir, HirKind};
-use serde_json::{Map, Value};
 
-use super::documents::Node;
+use super::{
+    pattern::Pattern,
+    rules::{Id, Properties, Rule, Rules, Side},
+    value::{ANY, ARRAY, BOOLEAN, FRACTION, Json, NULL, NUMBER, OBJECT, STRING, Types},
+};
 use crate::{
     Result,
     invention::{Dice, now_ns},
+    number::Number,
 };
 
 /// The longest string and the longest repetition that is made.
 const LENGTH_MAX: u64 = 1 << 16;
 
-pub(super) struct Inventor<'d, 'r> {
-    pub(super) dice: &'d mut Dice<'r>,
+/// How often a string is made anew if the look-arounds of its pattern refuse it.
+const STRING_ATTEMPTS: usize = 20;
+
+pub(super) struct Inventor<'a, 'r> {
+    pub(super) rules: &'a Rules,
+    pub(super) dice: &'a mut Dice<'r>,
     /// Whether an object gets the properties that are not required.
     pub(super) has_optional: bool,
 }
 
-/// The schemas that one value must fit, with their references and choices resolved.
-struct Rules<'a>(Vec<Node<'a>>);
+/// The rules that one value must keep, with their references and choices resolved.
+struct Chosen<'a>(Vec<&'a Rule>);
 
-impl<'a> Rules<'a> {
-    fn all(&self, keyword: &'static str) -> impl Iterator<Item = Node<'a>> {
-        self.0.iter().filter_map(move |it| it.get(keyword))
-    }
+/// What `$found` is for each of the chosen rules that matches `$rule`.
+macro_rules! all {
+    ($chosen:expr, $rule:pat $(if $guard:expr)? => $found:expr) => {
+        $chosen.0.iter().filter_map(|it| match *it {
+            $rule $(if $guard)? => Some($found),
+            _ => None,
+        })
+    };
+}
 
-    fn text(&self, keyword: &'static str) -> Option<&'a str> {
-        self.all(keyword).find_map(|it| it.value.as_str())
-    }
-
-    fn numbers(&self, keyword: &'static str) -> impl Iterator<Item = f64> {
-        self.all(keyword).filter_map(|it| it.value.as_f64())
-    }
-
-    /// The count nearest to `wanted` that the keywords for the least and the most allow.
-    fn count(&self, [least, most]: [&'static str; 2], wanted: u64) -> u64 {
-        let bounds = |keyword| self.all(keyword).filter_map(|it| it.value.as_u64());
-        bounds(least).fold(bounds(most).fold(wanted, u64::min), u64::max).min(LENGTH_MAX)
+impl Chosen<'_> {
+    /// The size nearest to `wanted` that a value of the type `kind` may have.
+    fn count(&self, kind: Types, wanted: u64) -> u64 {
+        let sizes = all!(self, Rule::Size(side, own, size) if *own == kind => (side, *size as u64));
+        let fit = |count: u64, (side, size): (&Side, u64)| match side {
+            Side::Lower => count.max(size),
+            Side::Upper => count.min(size),
+        };
+        sizes.fold(wanted, fit).min(LENGTH_MAX)
     }
 
     /// A type that all of them allow. It is null only if nothing else is allowed or wanted.
-    fn kind(&self, is_full: bool) -> &'static str {
-        let allows = |kind: &&str| {
-            let is = |it: &Value| it == kind || it == "number" && *kind == "integer";
-            let mut types = self.all("type").map(|it| it.value);
-            types.all(|it| it.as_array().map_or_else(|| is(it), |all| all.iter().any(is)))
-        };
-        let hints = [("properties", "object"), ("items", "array"), ("minimum", "number")];
-        let hinted = hints.into_iter().filter(|it| self.all(it.0).count() > 0).map(|it| it.1);
-        let kinds = ["string", "number", "integer", "boolean", "object", "array"];
-        (!is_full)
-            .then_some("null")
-            .into_iter()
-            .chain(hinted)
-            .chain(kinds)
-            .find(allows)
-            .unwrap_or("null")
+    fn kind(&self, is_full: bool) -> Types {
+        let allowed = all!(self, Rule::Types(types) => *types).fold(ANY, |all, it| all & it);
+        let hinted = [OBJECT, ARRAY, NUMBER].into_iter().filter(|kind| {
+            self.0.iter().any(|it| !matches!(it, Rule::Types(_)) && it.scope() == *kind)
+        });
+        let kinds = (!is_full).then_some(NULL).into_iter().chain(hinted);
+        let kinds = kinds.chain([STRING, NUMBER, BOOLEAN, OBJECT, ARRAY]);
+        kinds.map(|it| it & allowed).find(|it| *it != 0).unwrap_or(NULL)
     }
 }
 
-impl Inventor<'_, '_> {
-    pub(super) fn value(&mut self, schemas: Vec<Node<'_>>, depth: usize) -> Result<Value> {
+impl<'a> Inventor<'a, '_> {
+    pub(super) fn value(&mut self, rules: Vec<Id>, depth: usize) -> Result<Json> {
         let is_full = self.dice.enter(depth)?;
-        let mut rules = Rules(Vec::new());
-        for schema in schemas {
-            self.gather(schema, &mut rules, (is_full, depth))?;
+        let mut chosen = Chosen(Vec::new());
+        for rule in rules {
+            self.gather(rule, &mut chosen, (is_full, depth))?;
         }
-        let constant = rules.all("const").next().map(|it| it.value);
-        let listed = rules.all("enum").find_map(|it| it.value.as_array());
-        if let Some(value) = constant.or_else(|| self.dice.pick(listed?)) {
+        let listed = all!(chosen, Rule::Values(values) => values).min_by_key(|it| it.len());
+        if let Some(value) = listed.and_then(|it| self.dice.pick(it)) {
             return Ok(value.clone());
         }
-        Ok(match rules.kind(is_full) {
-            "object" => self.object(&rules, is_full && self.has_optional, depth + 1)?,
-            "array" => self.array(&rules, is_full, depth + 1)?,
-            "string" => self.string(&rules).into(),
-            kind @ ("number" | "integer") => self.number(&rules, kind == "integer"),
-            "boolean" => (self.dice.below(2) == 1).into(),
-            _ => Value::Null,
+        Ok(match chosen.kind(is_full) {
+            OBJECT => self.object(&chosen, is_full && self.has_optional, depth + 1)?,
+            ARRAY => self.array(&chosen, is_full, depth + 1)?,
+            STRING => Json::String(self.string(&chosen)),
+            BOOLEAN => Json::Bool(self.dice.below(2) == 1),
+            NULL => Json::Null,
+            kind => self.number(&chosen, kind & FRACTION == 0).map_or(Json::Null, Json::from),
         })
     }
 
-    fn gather<'a>(
+    fn gather(
         &mut self,
-        schema: Node<'a>,
-        rules: &mut Rules<'a>,
+        id: Id,
+        chosen: &mut Chosen<'a>,
         (is_full, depth): (bool, usize),
     ) -> Result<()> {
+        let rules = self.rules;
+        let further = match &rules[id] {
+            Rule::All(parts) => parts.clone(),
+            Rule::Unevaluated(rule) => vec![rule.beside],
+            Rule::If([_, then, otherwise]) => {
+                let options = [Some(*then), Some(*otherwise), None];
+                Vec::from_iter(self.dice.pick(&options).copied().flatten())
+            }
+            Rule::AnyOf(branches) | Rule::OneOf(branches) => {
+                let is_null = |id: &Id| matches!(rules[*id], Rule::Types(NULL));
+                let is_wanted = |id: &Id| {
+                    matches!(&rules[*id], Rule::All(it) if it.iter().any(is_null)) != is_full
+                };
+                let wanted = Vec::from_iter(branches.iter().copied().filter(is_wanted));
+                let branch = self.dice.pick(&wanted).or_else(|| self.dice.pick(branches));
+                Vec::from_iter(branch.copied())
+            }
+            rule => {
+                chosen.0.push(rule);
+                return Ok(());
+            }
+        };
         self.dice.enter(depth)?;
-        rules.0.push(schema);
-        let mut further = schema.list("allOf");
-        further.extend(schema.target()?);
-        let conditional = [schema.get("then"), schema.get("else"), None];
-        further.extend(self.dice.pick(&conditional).copied().flatten());
-        for branches in ["oneOf", "anyOf"].map(|it| schema.list(it)) {
-            let is_wanted = |it: &&Node<'_>| (it.value["type"] == "null") != is_full;
-            let wanted = Vec::from_iter(branches.iter().filter(is_wanted).copied());
-            further.extend(self.dice.pick(&wanted).or_else(|| self.dice.pick(&branches)));
-        }
-        further.into_iter().try_for_each(|it| self.gather(it, rules, (is_full, depth + 1)))
+        further.into_iter().try_for_each(|it| self.gather(it, chosen, (is_full, depth + 1)))
     }
 
-    fn object(&mut self, rules: &Rules<'_>, is_full: bool, depth: usize) -> Result<Value> {
-        let required = rules.0.iter().flat_map(|it| it.list("required"));
-        let optional = rules.0.iter().flat_map(|it| it.names("properties")).filter(|_| is_full);
-        let mut object = Map::new();
-        for name in required.filter_map(|it| it.value.as_str()).chain(optional) {
+    fn object(&mut self, chosen: &Chosen<'_>, is_full: bool, depth: usize) -> Result<Json> {
+        let tables: Vec<&Properties> = all!(chosen, Rule::Properties(table) => table).collect();
+        let rest = || Vec::from_iter(tables.iter().filter_map(|it| it.rest));
+        let optional = tables.iter().flat_map(|it| it.named.keys()).filter(|_| is_full);
+        let mut object = BTreeMap::new();
+        for name in all!(chosen, Rule::Required { name, .. } => name).chain(optional) {
             if object.contains_key(name) {
                 continue;
             }
-            let mut own = Vec::from_iter(rules.all("properties").filter_map(|it| it.get(name)));
-            if own.is_empty() {
-                own.extend(rules.all("additionalProperties"));
-            }
-            object.insert(name.to_owned(), self.value(own, depth)?);
+            let own = Vec::from_iter(tables.iter().filter_map(|it| it.named.get(name).copied()));
+            let own = if own.is_empty() { rest() } else { own };
+            object.insert(name.clone(), self.value(own, depth)?);
         }
-        for _ in object.len() as u64..rules.count(["minProperties", "maxProperties"], 0) {
-            let value = self.value(rules.all("additionalProperties").collect(), depth)?;
+        for _ in object.len() as u64..chosen.count(OBJECT, 0) {
+            let value = self.value(rest(), depth)?;
             object.insert(self.dice.word(), value);
         }
-        Ok(Value::Object(object))
+        Ok(Json::Object(object))
     }
 
-    fn array(&mut self, rules: &Rules<'_>, is_full: bool, depth: usize) -> Result<Value> {
-        let lists = rules.0.iter().flat_map(|it| [it.list("prefixItems"), it.list("items")]);
-        let tuple = lists.max_by_key(Vec::len).unwrap_or_default();
-        let wanted = if tuple.is_empty() { self.dice.items(is_full) } else { tuple.len() as u64 };
+    fn array(&mut self, chosen: &Chosen<'_>, is_full: bool, depth: usize) -> Result<Json> {
+        let tuple = all!(chosen, Rule::Items(first, _) => first.len() as u64).max().unwrap_or(0);
+        let wanted = if tuple == 0 { self.dice.items(is_full) } else { tuple };
         let mut items = Vec::new();
-        for _ in 0..rules.count(["minItems", "maxItems"], wanted) {
-            let others =
-                rules.all("items").chain(rules.all("contains").filter(|_| items.is_empty()));
-            let own = tuple.get(items.len()).map_or_else(|| others.collect(), |it| vec![*it]);
-            items.push(self.value(own, depth)?);
+        for _ in 0..chosen.count(ARRAY, wanted) {
+            let at = items.len();
+            let own = all!(chosen, Rule::Items(first, rest) => first.get(at).copied().or(*rest));
+            let contained = all!(chosen, Rule::Contains(it) if at == 0 && tuple == 0 => it.item);
+            items.push(self.value(own.flatten().chain(contained).collect(), depth)?);
         }
-        Ok(Value::Array(items))
+        Ok(Json::Array(items))
     }
 
-    fn string(&mut self, rules: &Rules<'_>) -> String {
+    fn string(&mut self, chosen: &Chosen<'_>) -> String {
         let now = Timestamp::from_nanosecond(now_ns().into()).unwrap_or_default();
         let time = || format!("{now:.0}");
+        let format = all!(chosen, Rule::Hint(name) | Rule::Format(name) => name.as_str()).next();
         // With both a pattern and a format, either may give text that fits the other.
-        let follows_pattern = rules.text("format").is_none() || self.dice.below(2) == 0;
-        let pattern = rules.text("pattern").filter(|_| follows_pattern);
-        if let Some(pattern) = pattern.and_then(|it| regex_syntax::parse(it).ok()) {
-            let mut text = String::new();
-            let length = rules.count(["minLength", "maxLength"], 8);
-            self.push_match(&pattern, 2 * length, &mut text);
+        let follows_pattern = format.is_none() || self.dice.below(2) == 0;
+        let rules = self.rules;
+        let pattern = all!(chosen, Rule::Pattern(id) => &rules.patterns[*id]).next();
+        let pattern = pattern.filter(|_| follows_pattern);
+        if let Some(text) = pattern.and_then(|it| self.matching(it, chosen.count(STRING, 8))) {
             return text;
         }
-        match rules.text("format").unwrap_or_default() {
+        match format.unwrap_or_default() {
             "date-time" => time(),
             "date" => time()[..10].to_owned(),
             "time" => time()[11..].to_owned(),
@@ -162,11 +175,17 @@ impl Inventor<'_, '_> {
             "uri" | "iri" | "url" => format!("https://example.com/{}", self.dice.word()),
             "ipv4" => format!("192.0.2.{}", self.dice.below(256)),
             "ipv6" => format!("2001:db8::{:x}", self.dice.small()),
-            _ => {
-                let length = rules.count(["minLength", "maxLength"], 10);
-                self.dice.letters(usize::try_from(length).unwrap_or(0))
-            }
+            _ => self.dice.letters(usize::try_from(chosen.count(STRING, 10)).unwrap_or(0)),
         }
+    }
+
+    fn matching(&mut self, pattern: &Pattern, length: u64) -> Option<String> {
+        let outline = pattern.outline()?;
+        (0..STRING_ATTEMPTS).find_map(|_| {
+            let mut text = String::new();
+            self.push_match(&outline, 2 * length, &mut text);
+            pattern.is_match(&text)?.then_some(text)
+        })
     }
 
     /// Appends text that `pattern` matches. It is printable ASCII where the pattern allows that.
@@ -199,32 +218,34 @@ impl Inventor<'_, '_> {
     }
 
     /// A multiple of a step within the bounds, and from 1 to 1,000 where they allow that.
-    fn number(&mut self, rules: &Rules<'_>, is_integer: bool) -> Value {
-        let least =
-            rules.numbers("minimum").chain(rules.numbers("exclusiveMinimum")).reduce(f64::max);
-        let most =
-            rules.numbers("maximum").chain(rules.numbers("exclusiveMaximum")).reduce(f64::min);
-        let [least, most] = [least.unwrap_or(f64::MIN), most.unwrap_or(f64::MAX)];
-        let low = least.max(if most > 2.0 { 1.0 } else { most - 1e3 });
-        let high = most.min(low + 1e3);
-        let step = match rules.numbers("multipleOf").next() {
-            Some(step) if step.fract() == 0.0 || high - low < 2.0 => step,
-            None if !is_integer && high - low < 2.0 => ((high - low) / 64.0).max(f64::MIN_POSITIVE),
-            _ => 1.0,
+    fn number(&mut self, chosen: &Chosen<'_>, is_integer: bool) -> Option<Number> {
+        let bound = |side: Side, default: f64| {
+            let strictest = all!(chosen, Rule::Bound(own, bound) if *own == side => bound).max();
+            let bound = strictest.and_then(|it| Some((side.signed(&it.0).to()?, it.1)));
+            bound.unwrap_or((default, false))
         };
-        let is_excluded = |it: f64| {
-            rules
-                .numbers("exclusiveMinimum")
-                .chain(rules.numbers("exclusiveMaximum"))
-                .any(|bound| bound == it)
+        let [least, most] = [bound(Side::Lower, f64::MIN), bound(Side::Upper, f64::MAX)];
+        let low = least.0.max(if most.0 > 2.0 { 1.0 } else { most.0 - 1e3 });
+        let high = most.0.min(low + 1e3);
+        let demanded = all!(chosen, Rule::MultipleOf(step) => step).next();
+        // Integers are preferred, because some consumers round a fraction before they check it.
+        let whole = demanded.map_or_else(Number::one, Number::without_point);
+        let exact = match demanded {
+            _ if is_integer || high - low >= 2.0 * whole.to::<f64>()? => whole,
+            Some(step) => step.clone(),
+            None => Number::parse(&format!("{:.0e}", ((high - low) / 64.0).max(1e-300)))?,
         };
-        let inward =
-            |steps: f64, by: f64| if is_excluded(steps * step) { steps + by } else { steps };
+        let step: f64 = exact.to()?;
+        let inward = |steps: f64, by: f64| {
+            if [least, most].contains(&(steps * step, true)) { steps + by } else { steps }
+        };
         let first = inward((low / step).ceil(), 1.0);
         let last = inward((high / step).floor(), -1.0).max(first);
         let share = f64::from(self.dice.small() - 1) / 1e3;
-        let number = (first + (share * (last - first + 1.0)).floor()) * step;
-        // A whole number is printed without a fraction.
-        number.to_string().parse().map_or(Value::Null, Value::Number)
+        let steps = first + (share * (last - first + 1.0)).floor();
+        // With equal bounds, only the bound itself is left.
+        let only =
+            all!(chosen, Rule::Bound(Side::Lower, it) if least == most => it.0.clone()).max();
+        only.or_else(|| Number::parse(&steps.to_string())?.times(&exact))
     }
 }

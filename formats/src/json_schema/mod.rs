@@ -1,12 +1,29 @@
-//! JSON Schema. `boon` validates schemas and records, and the comparison is our own.
+//! JSON Schema.
+//!
+//! `read` turns a schema of any draft into `rules`, which have no drafts, references or
+//! annotations. Records are checked against those, and schemas are compared by them.
 
+mod case;
 mod codec;
 mod compare;
 mod documents;
 mod invent;
-mod shape;
+mod library;
+mod members;
+mod merge;
+mod pattern;
+mod print;
+mod problem;
+mod read;
+mod rules;
+mod validate;
+mod value;
 
-pub(crate) use self::{codec::Codec, compare::compare};
+pub(crate) use self::{
+    codec::Codec,
+    compare::compare,
+    print::{formatted, normalize},
+};
 use crate::{
     Identity, Result, Source,
     json_text::{self, children},
@@ -26,10 +43,5 @@ pub(crate) fn identify(source: &Source) -> Result<Identity> {
     Ok(Identity::new(canonical, json_text::minify(&source.text), &keys))
 }
 
-pub(crate) fn normalize(source: &Source) -> Result<String> {
-    Ok(identify(source)?.text)
-}
-
-pub(crate) fn formatted(source: &Source, _form: &str) -> Result<String> {
-    Ok(source.text.clone())
-}
+#[cfg(test)]
+mod tests;

@@ -10,6 +10,7 @@ mod contracts;
 mod encryption;
 mod freshness;
 mod imports;
+mod json_schema;
 mod limits;
 mod moves;
 mod numbers;
