@@ -68,7 +68,7 @@ class Author:
             return self.dice.random() < 0.4
         if depth <= 0:
             return self.dice.choice([{}, {"enum": self.some(SCALARS)}, *[{"type": self.types()}] * 3])
-        keywords = self.some(self.dice.choice(FAMILIES), 4)
+        keywords = self.some(self.dice.choice(FAMILIES), 5)
         if "if" in keywords:
             keywords.append("then")
         return self.keywords(keywords, depth)
@@ -125,13 +125,16 @@ class Author:
     def change(self, document):
         dice = self.dice
         document = copy.deepcopy(document)
-        node = dice.choice(list(subschemas(document)))
+        nodes = list(subschemas({**document, "definitions": {}}))[1:]
+        is_referring = any("$ref" in it for it in [document, *nodes])
+        node = dice.choice(list(subschemas(document)) if is_referring else [document, *nodes])
         keywords = [it for it in node if it != "definitions"]
         keyword = dice.choice(keywords) if keywords else None
         own = node.get(keyword)
         action = dice.randrange(5) if keyword else 0
         if action == 0:
-            node.update(self.keywords([dice.choice(dice.choice(FAMILIES))], 2))
+            related = [it for it in FAMILIES if keyword in it] or FAMILIES
+            node.update(self.keywords([dice.choice(dice.choice(related))], 2))
         elif action == 1:
             del node[keyword]
         elif action == 2 and keyword in LISTS:

@@ -36,7 +36,7 @@ fn each_schema_is_read_by_its_own_draft() {
         (&format!(r#"{{{text},"maxLength":3}}"#), short, "maxLength"),
         (&format!(r#"{{@2020,{text},"maxLength":3}}"#), short, ""),
         (&format!("{{{text}}}"), &format!(r#"{{{text},"maxLength":3}}"#), ""),
-        (r#"{@4,"const":1}"#, r#"{"const":1}"#, "const"),
+        (r#"{@4,"const":1}"#, r#"{"const":1}"#, "value"),
         (r#"{"type":"integer"}"#, r#"{@4,"type":"integer"}"#, "draft 4"),
         (r#"{@4,"type":"integer"}"#, r#"{"type":"integer"}"#, ""),
         (r#"{"prefixItems":[false]}"#, r#"{@2020,"prefixItems":[false]}"#, "not allowed"),
