@@ -67,7 +67,8 @@ class Author:
         if self.draft > 4 and self.dice.random() < 0.12:
             return self.dice.random() < 0.4
         if depth <= 0:
-            return self.dice.choice([{}, {"enum": self.some(SCALARS)}, *[{"type": self.types()}] * 3])
+            listed = {"enum": self.some(SCALARS)}
+            return self.dice.choice([{}, listed, *[{"type": self.types()}] * 3])
         keywords = self.some(self.dice.choice(FAMILIES), 5)
         if "if" in keywords:
             keywords.append("then")
@@ -102,7 +103,7 @@ class Author:
             return dice.randrange(4)
         return {
             "type": self.types,
-            "enum": lambda: [*self.some(["a", "b", 1, 2.5, None]), *self.some([[1], {"a": 1}, 0], 1)],
+            "enum": lambda: self.some(["a", "b", 1, 2.5, None]) + self.some([[1], {"a": 1}, 0], 1),
             "const": lambda: record(dice, 1),
             "multipleOf": lambda: dice.choice([0.5, 1, 2, 3, 4]),
             "pattern": lambda: dice.choice(PATTERNS),
