@@ -193,6 +193,11 @@ fn the_answer_counts_each_bad_record_and_claims_nothing_for_an_invalid_target() 
             assert!(is_clean || !all.contains("No record was lost"), "{all}");
             let mut claims = parts().filter(|it| it.1.as_deref() == Some(target_of(target)));
             assert!(target.valid && lost == 0 || claims.next().is_none(), "{all}");
+            let is_behind = target.rates.iter().any(|it| it.keeps_up == Some(false));
+            if is_behind && invalid_reason(run, target).is_none() {
+                let place = place(run, &target.name);
+                assert!(all.contains(&format!("The application{place} falls behind")), "{all}");
+            }
             if all.contains("The maximum throughput") && target.note == DRIVER_BOUND {
                 assert!(claims.next().is_none_or(|it| it.0.starts_with("at least")), "{all}");
             }
