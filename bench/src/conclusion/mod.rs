@@ -10,6 +10,7 @@
 //! | `points`, `duel` | The best points of a sweep, and which of two targets is faster |
 //! | `checks` | Validity and limits, from which the exit code follows |
 //! | `caveats`, `trend` | What else may have shaped the figures |
+//! | `shown` | Leaves out the times until the socket, which `acks=0` has in place of acks |
 //! | `sentence` | Text with stressed figures |
 
 mod application;
@@ -20,6 +21,7 @@ mod kind;
 mod load;
 pub(crate) mod points;
 mod sentence;
+pub(crate) mod shown;
 mod sweep;
 mod trend;
 mod tuning;
@@ -52,6 +54,7 @@ impl Conclusion {
     /// The conclusion of `run`.
     #[must_use]
     pub fn of(run: &RunResult) -> Self {
+        let run = &shown::shown(run);
         let kind = Kind::of(run);
         let checks = checks::all(run);
         let objection = checks::decisive(&checks).and_then(Check::objection);

@@ -16,6 +16,8 @@ use crate::{
 /// The time until the socket with `acks=0`, which no other figure has.
 const SOCKET_US: f64 = 777.0;
 
+const END_TO_END_NOTE: &str = "the end-to-end bottleneck was the driver, not the broker";
+
 const LIMIT_US: f64 = 50_000.0;
 
 /// Each kind that measures given loads, and the scenario that asks for it.
@@ -65,7 +67,7 @@ fn target(name: &str, kind: Kind, random: &mut Random) -> TargetResult {
         delivery: Delivery { lost, duplicated, reordered, failed, ..Delivery::default() },
         unread_records: u64::from(random.chance(10)),
         limits: random.chance(50).then_some(limit).into_iter().collect(),
-        note: random.pick(&["", DRIVER_BOUND]).to_owned(),
+        note: random.pick(&["", DRIVER_BOUND, END_TO_END_NOTE]).to_owned(),
         ..TargetResult::default()
     };
     let event = |name: &str, status| EventFigures {
@@ -198,7 +200,9 @@ fn the_answer_counts_each_bad_record_and_claims_nothing_for_an_invalid_target() 
                 let place = place(run, &target.name);
                 assert!(all.contains(&format!("The application{place} falls behind")), "{all}");
             }
-            if all.contains("The maximum throughput") && target.note == DRIVER_BOUND {
+            let is_bound =
+                target.note == END_TO_END_NOTE || target.note == DRIVER_BOUND && target.has_acks();
+            if all.contains("The maximum throughput") && is_bound {
                 assert!(claims.next().is_none_or(|it| it.0.starts_with("at least")), "{all}");
             }
         }

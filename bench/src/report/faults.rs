@@ -55,11 +55,15 @@ pub(crate) fn lines(view: &TargetView<'_>) -> Vec<String> {
             view.target.checked(it).map_or_else(|| units::checked(None), |_| it.to_string())
         });
         let gap = gap_us(fault).map(|us| units::duration(us) + " without acknowledgements");
-        let no_gap = if view.target.has_acks() { "no record waited" } else { "acks=0" };
+        let [no_gap, done] = if view.target.has_acks() {
+            ["no record waited", "acknowledged"]
+        } else {
+            ["acks=0", "sent"]
+        };
         let hand_back =
             fault.hand_back_gap_us.map(|us| format!("; {} at the hand-back", units::duration(us)));
         format!(
-            "{}: {} at {}: {}; {} acknowledged, {lost} lost, {duplicated} \
+            "{}: {} at {}: {}; {} {done}, {lost} lost, {duplicated} \
              duplicated, {reordered} reordered, {failed} failed{}",
             view.name,
             title(fault, view.target),

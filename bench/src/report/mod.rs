@@ -35,7 +35,6 @@ mod preheat;
 mod price;
 mod repetitions;
 mod settings_page;
-mod shown;
 mod stages;
 mod summary;
 mod sweep;
@@ -51,6 +50,8 @@ pub use markdown::render_markdown;
 pub use page::{render_charts, render_html};
 pub use summary::render_summary;
 pub(crate) use target_view::TargetView;
+
+use crate::conclusion::shown;
 
 #[cfg(test)]
 mod tests;

@@ -5,8 +5,8 @@ use crate::{
     result::{HeatMap, Latency, RunResult, TargetResult},
 };
 
-/// `run` as the reports for people show it.
-pub(super) fn shown(run: &RunResult) -> RunResult {
+/// `run` as it is judged, and as the reports for people show it.
+pub(crate) fn shown(run: &RunResult) -> RunResult {
     let mut run = run.clone();
     run.targets.iter_mut().filter(|it| !it.has_acks()).for_each(forget_acks);
     run
