@@ -309,6 +309,12 @@ pub(crate) const UNANSWERED: Figure = figure(
     |it| count(it.unanswered_records),
     units::whole,
 );
+pub(crate) const ERRORS: Figure = figure(
+    "errors",
+    "Records whose reply broke a rule or was in an error topic",
+    |it| count(it.error_records),
+    units::whole,
+);
 pub(crate) const REPEATED: Figure = figure(
     "repeated replies",
     "Replies to records that had one already",
@@ -349,7 +355,7 @@ mod tests {
             &MISHAPS,
             &[DELIVERED, BROKER_CPU, CLIENT_CPU, HOST_CPU, BROKER_MEMORY],
             &[BATCH_RECORDS, REQUEST_BATCHES, THROTTLE_TIME, STORED_BATCH, STORED_RATIO, GAP],
-            &[UNANSWERED, REPEATED, LATE, LAG, LAG_TIME],
+            &[UNANSWERED, ERRORS, REPEATED, LATE, LAG, LAG_TIME],
         ];
         let all = spans.map(|it| it.p(99.0)).into_iter().chain(others.concat());
         let table: String = all.map(|it| format!("| {it} | {} |\n", it.meaning())).collect();

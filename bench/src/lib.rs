@@ -22,6 +22,7 @@ pub mod kafka;
 pub mod latency;
 mod lineup;
 pub mod load;
+mod partition_counts;
 mod payload;
 mod payload_file;
 pub mod preflight;

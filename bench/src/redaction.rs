@@ -10,11 +10,12 @@ use crate::{
 };
 
 impl Scenario {
-    fn setting_lists(&mut self) -> [&mut Vec<String>; 4] {
+    fn setting_lists(&mut self) -> [&mut Vec<String>; 5] {
         [
             &mut self.topic_config,
             &mut self.producer_property,
             &mut self.consumer_property,
+            &mut self.reply_property,
             &mut self.header,
         ]
     }

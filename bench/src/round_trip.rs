@@ -17,6 +17,7 @@ use millrace_client::{
 
 use crate::{
     latency::Distribution,
+    partition_counts::NewPartitions,
     preflight::{Access, Preflight, is_letters},
     quantity,
     random::Random,
@@ -103,7 +104,7 @@ impl RoundTrips {
         ])?;
         producer.set("acks", &self.acks)?;
         producer.linger_ms = 0;
-        let mut consumer = self.consumer(consumer, security, print)?;
+        let (mut consumer, mut added) = self.consumer(consumer, security, print)?;
         let producer = Producer::connect_secured(producer, security)?;
         producer.partitions(&self.topic)?;
         let (mut latencies, mut random) = (Distribution::new(), Random::new(0));
@@ -125,6 +126,7 @@ impl RoundTrips {
                 headers: &headers,
                 ..ProducerRecord::default()
             };
+            added.assign_to(&mut consumer)?;
             let began = Instant::now();
             producer.send_and_wait(&record)?;
             receive(&mut consumer, &record)?;
@@ -147,7 +149,7 @@ impl RoundTrips {
         mut config: ConsumerConfig,
         security: &ClientSecurity,
         print: fn(&str),
-    ) -> Result<Consumer> {
+    ) -> Result<(Consumer, NewPartitions)> {
         let wanted =
             NewTopic { partitions: 1, replication_factor: 1, ..NewTopic::new(&self.topic) };
         let topic = Topic::prepare(
@@ -162,13 +164,15 @@ impl RoundTrips {
             ));
         }
         config.group.group_id = None;
+        let cluster = (config.client.bootstrap_servers.as_str(), security.clone());
+        let added = NewPartitions::of_topic(cluster, &self.topic, &topic.partitions)?;
         let mut consumer = Consumer::connect_secured(config, security)?;
         consumer.assign(&Vec::from_iter(topic.partitions.iter().map(|it| (&*self.topic, *it))));
         for &partition in &topic.partitions {
             let end = consumer.offset(&self.topic, partition, OffsetSpec::Latest)?.offset;
             consumer.seek(&self.topic, partition, end)?;
         }
-        Ok(consumer)
+        Ok((consumer, added))
     }
 }
 

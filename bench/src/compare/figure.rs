@@ -214,6 +214,7 @@ pub(super) fn delivery(before: &TargetResult, after: &TargetResult, threshold: f
         let it = target.delivery;
         [
             ("unanswered", target.unanswered_records.unwrap_or(0)),
+            ("errors", target.error_records.unwrap_or(0)),
             ("repeated replies", target.repeated_replies.unwrap_or(0)),
             ("lost", it.lost),
             ("duplicated", it.duplicated),

@@ -22,7 +22,7 @@ use super::{
 
 /// Both ends must be the same program, because they exchange its own structures. The protocol's
 /// number tells apart builds that have the same package version.
-pub(crate) const VERSION: &str = concat!(env!("CARGO_PKG_VERSION"), " with worker protocol 3");
+pub(crate) const VERSION: &str = concat!(env!("CARGO_PKG_VERSION"), " with worker protocol 4");
 
 /// The limit on a request to a worker that is alive. It may have to build a driver.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(1_800);

@@ -150,6 +150,7 @@ fn must_lead_here(options: &HostOptions, lineup: &Lineup) -> bool {
 
 fn check(options: &HostOptions, lineup: &Lineup, scenario: &Scenario) -> Result<()> {
     let HostOptions { hosts, worker_command_config: config, .. } = options;
+    let reply_config = &options.worker_reply_command_config;
     let has_workers = options.has_workers();
     let names_a_target = lineup.bootstrap_server.is_some() || !lineup.targets.is_empty();
     first_broken(&[
@@ -173,8 +174,22 @@ fn check(options: &HostOptions, lineup: &Lineup, scenario: &Scenario) -> Result<
              --worker-command-config",
         ),
         (
+            !has_workers || !scenario.reply_security().is_secured() || reply_config.is_some(),
+            "credentials are not sent to workers; name a file on their hosts with \
+             --worker-reply-command-config",
+        ),
+        (
+            reply_config.is_none() || has_workers && scenario.has_reply_cluster(),
+            "--worker-reply-command-config needs --reply-bootstrap-server, and --worker-hosts or \
+             --job-workers",
+        ),
+        (
             config.as_ref().is_none_or(|it| it.starts_with('/')),
             "--worker-command-config needs an absolute path",
+        ),
+        (
+            reply_config.as_ref().is_none_or(|it| it.starts_with('/')),
+            "--worker-reply-command-config needs an absolute path",
         ),
         (
             (1..hosts.len()).all(|at| hosts[..at].iter().all(|it| it.name != hosts[at].name)),

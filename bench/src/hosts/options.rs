@@ -47,6 +47,9 @@ pub struct HostOptions {
     /// and SASL
     #[arg(long, value_name = "FILE")]
     pub(super) worker_command_config: Option<String>,
+    /// The same for the cluster of --reply-bootstrap-server
+    #[arg(long, value_name = "FILE")]
+    pub(super) worker_reply_command_config: Option<String>,
     /// The cluster's address for those workers, if they use another listener
     #[arg(long, value_name = "HOST:PORT", conflicts_with = "targets")]
     pub(super) worker_bootstrap_server: Option<String>,
@@ -115,6 +118,8 @@ impl HostOptions {
 
     /// The arguments of `millrace bench worker --stdio` for a worker that runs clients.
     pub(super) fn worker_flags(&self) -> Vec<String> {
-        self.worker_command_config.iter().map(|it| format!("--command-config={it}")).collect()
+        let own = self.worker_command_config.iter().map(|it| format!("--command-config={it}"));
+        let replies = self.worker_reply_command_config.iter();
+        own.chain(replies.map(|it| format!("--reply-command-config={it}"))).collect()
     }
 }

@@ -26,8 +26,8 @@ use super::{
     schedule::Schedule,
 };
 use crate::{
-    accounting::process::Usage, allocator::keep_freed_memory, latency::Quantiles, payload::Stamp,
-    queue, topic::Topic,
+    accounting::process::Usage, allocator::keep_freed_memory, latency::Quantiles,
+    partition_counts::NewPartitions, payload::Stamp, queue, topic::Topic,
 };
 
 /// Longest wait for records before the end of the run is looked for.
@@ -75,6 +75,8 @@ impl Tail {
             let end = consumer.offset(&topic.name, partition, OffsetSpec::Latest)?.offset;
             consumer.seek(&topic.name, partition, end)?;
         }
+        let cluster = (load.servers(), load.consumer_security()?);
+        let mut added = NewPartitions::of_topic(cluster, &topic.name, &topic.partitions)?;
         let shared = Arc::new(Shared {
             latency: Latency::new(),
             records: AtomicU64::new(0),
@@ -85,7 +87,7 @@ impl Tail {
         let theirs = shared.clone();
         let thread = thread::spawn(move || {
             let Ok(start) = began.recv() else { return };
-            if let Err(error) = theirs.read(&mut consumer, run, schedule, start) {
+            if let Err(error) = theirs.read((&mut consumer, &mut added), run, schedule, start) {
                 let mut failure = theirs.failure.lock().unwrap_or_else(PoisonError::into_inner);
                 *failure = Some(error);
             }
@@ -124,12 +126,13 @@ impl Tail {
 impl Shared {
     fn read(
         &self,
-        consumer: &mut Consumer,
+        (consumer, added): (&mut Consumer, &mut NewPartitions),
         run: u32,
         schedule: Schedule,
         start: Instant,
     ) -> Result<()> {
         while !self.over.load(Ordering::Relaxed) {
+            added.assign_to(consumer)?;
             consumer.poll_each(POLL, &mut |record| {
                 let due = record.value.and_then(|value| Stamp::read(run, value)).map(|it| it.due);
                 if let Some(due) = due.filter(|due| schedule.is_measured(*due)) {

@@ -125,6 +125,7 @@ fn application(target: &TargetResult) -> Vec<(String, String)> {
         ("late_replies", count(target.late_replies)),
         ("lag_max_records", count(target.lag_max_records)),
         ("lag_max_s", target.lag_max_s.map(|it| it.to_string())),
+        ("error_records", count(target.error_records)),
     ];
     let mut row = latency("reply_latency_us", target.reply_latency_us.as_ref());
     row.extend(figures.map(|(name, it)| (name.to_owned(), it.unwrap_or_default())));

@@ -37,8 +37,8 @@ const DELIVERY: [Figure; 7] = [
     figure::DELIVERED,
 ];
 
-const APPLICATION: [Figure; 6] =
-    [SENT, FAILED, figure::UNANSWERED, figure::REPEATED, figure::LATE, figure::LAG];
+const APPLICATION: [Figure; 7] =
+    [SENT, FAILED, figure::UNANSWERED, figure::ERRORS, figure::REPEATED, figure::LATE, figure::LAG];
 
 const COST: [Figure; 4] = [BROKER_CPU, figure::CLIENT_CPU, figure::HOST_CPU, figure::BROKER_MEMORY];
 

@@ -122,6 +122,9 @@ fn blocks(run: &RunResult) -> Vec<String> {
     if application::is_all(&views) {
         blocks.push(indented(summary::figure_lines(run).iter().map(String::as_str)));
         blocks.push(table(&application::rows(&application::Series::all(&views))));
+        for it in application::tables(&views) {
+            blocks.extend([format!("### {}", it.title), table(&it.rows)]);
+        }
         return blocks;
     }
     if capacity::is_all(&[run]) {

@@ -104,7 +104,8 @@ fn scenario(runs: &[&RunResult]) -> Element {
 fn of_application(runs: &[&RunResult], views: &[TargetView<'_>]) -> Element {
     let top = element("main")
         .child(answer::heading(runs, views))
-        .children(application::against_rate(views));
+        .children(application::against_rate(views))
+        .children(application::sections(views));
     let cards = element("div").with("class", "cards").children(views.iter().map(answer::card));
     if views.iter().any(|it| it.target.point.is_some()) {
         let each: Vec<_> = Series::all(runs).iter().map(|it| it.view.clone()).collect();

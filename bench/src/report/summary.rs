@@ -32,6 +32,7 @@ pub fn render_summary(run: &RunResult) -> String {
             lines.extend(figure_lines(run));
         }
         lines.extend(tables.iter().flat_map(Table::lines));
+        lines.extend(application::error_lines(&run.targets));
     }
     // It may end up in files that know no other spaces than plain ones.
     let plain = |line: &String| escape_controls(line).replace('\u{a0}', " ");

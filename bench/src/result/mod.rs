@@ -26,7 +26,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 pub use advice::{Advice, Fit, Phase, Recommendation};
-pub use application::RateFigures;
+pub use application::{ApplicationPartition, ErrorExample, RateFigures, ReplyTopic};
 pub use backlog::BacklogFigure;
 pub(crate) use capacity::Bottleneck;
 pub use capacity::Capacity;
@@ -256,6 +256,17 @@ pub struct TargetResult {
     /// What the application did at each rate of the load or of its search, from the lowest.
     #[serde(default)]
     pub rates: Vec<RateFigures>,
+    /// The records of which a reply was an error; `None` if the replies were not checked.
+    pub error_records: Option<u64>,
+    /// The first errors of each kind.
+    #[serde(default)]
+    pub error_examples: Vec<ErrorExample>,
+    /// The replies in each reply topic.
+    #[serde(default)]
+    pub reply_topics: Vec<ReplyTopic>,
+    /// The reply latency and the lag in each partition that the application reads.
+    #[serde(default)]
+    pub application_partitions: Vec<ApplicationPartition>,
 }
 
 impl TargetResult {

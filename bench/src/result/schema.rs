@@ -139,6 +139,10 @@ fn observed() -> TargetResult {
         unanswered_records: Some(1),
         repeated_replies: Some(1),
         late_replies: Some(1),
+        error_records: Some(1),
+        error_examples: vec![super::ErrorExample::default()],
+        reply_topics: vec![super::ReplyTopic::default()],
+        application_partitions: vec![super::ApplicationPartition::default()],
         lag_max_records: Some(1),
         lag_max_s: Some(1.5),
         rates: vec![

@@ -5,7 +5,7 @@ use std::{
     sync::{Mutex, PoisonError},
 };
 
-use super::application::{Application, Replies};
+use super::application::Latest;
 use crate::latency::Distribution;
 
 /// The upper bounds of a histogram's buckets, in microseconds.
@@ -23,7 +23,7 @@ pub struct LiveFigures {
 }
 
 /// The figures of the running load at the end of a second.
-pub(super) struct Snapshot<'s> {
+pub(super) struct Snapshot {
     /// Records acknowledged in that second.
     pub(crate) rate: u64,
     pub(crate) acknowledged: u64,
@@ -31,7 +31,7 @@ pub(super) struct Snapshot<'s> {
     pub(crate) delivered: Option<u64>,
     pub(crate) ack: Distribution,
     pub(crate) end_to_end: Distribution,
-    pub(crate) application: Option<&'s Application>,
+    pub(crate) application: Latest,
 }
 
 struct Page {
@@ -71,17 +71,17 @@ impl Page {
         self.line(&format!("{name}_count"), "", count as f64);
     }
 
-    fn application(&mut self, application: &Application) {
-        let counts = |it: &Replies| {
-            (it.latency.clone(), [it.unanswered, it.repeated, it.late].map(|it| it as f64))
-        };
-        if let Some((latency, [unanswered, repeated, late])) = application.with_replies(counts) {
-            self.histogram("reply_latency_seconds", "From a due time to the reply.", &latency);
+    fn application(&mut self, application: &Latest) {
+        if let Some(it) = &application.replies {
+            let [unanswered, repeated, late, errors] =
+                [it.unanswered, it.repeated, it.late, it.errors].map(|it| it as f64);
+            self.histogram("reply_latency_seconds", "From a due time to the reply.", &it.latency);
             self.value("unanswered_records_total", "Records without a reply in time.", unanswered);
             self.value("repeated_replies_total", "Further replies to a record.", repeated);
             self.value("late_replies_total", "Replies after the timeout.", late);
+            self.value("error_records_total", "Records whose reply was an error.", errors);
         }
-        let Some(lag) = application.latest_lag() else { return };
+        let Some(lag) = application.lag else { return };
         self.value("lag_records", "The lag of the watched group.", lag.records as f64);
         if let Some(seconds) = lag.seconds {
             self.value("lag_seconds", "The age of its oldest waiting record.", seconds);
@@ -101,7 +101,7 @@ impl LiveFigures {
     }
 
     /// Replaces the page.
-    pub(super) fn note(&self, now: Snapshot<'_>) {
+    pub(super) fn note(&self, now: Snapshot) {
         let Snapshot { rate, acknowledged, delivered, ack, end_to_end, application } = now;
         let target = self.target.lock().unwrap_or_else(PoisonError::into_inner).clone();
         let target = target.replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\n");
@@ -118,9 +118,7 @@ impl LiveFigures {
                 &end_to_end,
             );
         }
-        if let Some(application) = application {
-            page.application(application);
-        }
+        page.application(&application);
         *self.page.lock().unwrap_or_else(PoisonError::into_inner) = page.text;
     }
 }

@@ -54,7 +54,8 @@ pub use files::Recorded;
 pub use floor::FloorWriter;
 pub use live::LiveFigures;
 pub use preflight::{PlannedLoads, build_drivers};
+pub use remote::request::Credentials;
 pub use runner::{Progress, Runner, knee::check_search, rounds::plan_rounds, tune::plan_tuning};
-pub use worker::{serve, serve_stdio};
+pub use worker::{WorkerAccess, serve, serve_stdio};
 
 pub use crate::records::Samples;

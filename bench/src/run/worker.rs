@@ -15,18 +15,16 @@ use std::{
     time::{Duration, Instant},
 };
 
-use millrace_client::{
-    error::{ClientError, Result},
-    security::SecuritySettings,
-};
+use millrace_client::error::{ClientError, Result};
 use serde::Serialize;
 
 use super::{
     clients::client_set::{ClientSet, Local, Status},
     clock::{Clock, anchor::ClockAnchor},
+    job::{Job, SetPosition},
     leader::{LeadRequest, LeaderService},
     observe::observer::{Found, Observer},
-    remote::request::{Request, with_credentials},
+    remote::request::{Credentials, Request, with_credentials},
 };
 use crate::{
     accounting::BrokerProcesses,
@@ -36,24 +34,34 @@ use crate::{
         pipe::{POLL_INTERVAL, Pipe, WORKER_SILENCE_MAX},
     },
     target::{HostedNodes, NodeRequest},
+    templates::Registries,
 };
 
 /// How long a worker without a runner may take to stop its nodes. Their watchdogs do the rest.
 const EXIT_LIMIT: Duration = Duration::from_secs(3);
+
+/// What a worker has of its own, because no runner sends it.
+#[derive(Clone)]
+pub struct WorkerAccess {
+    /// For the clusters.
+    pub credentials: Credentials,
+    /// For the schema registries.
+    pub registries: Arc<dyn Registries>,
+}
 
 /// Works for the runner on standard input and output, with files in the current directory. Returns
 /// when the runner is gone, even during a request. The process must then exit.
 ///
 /// # Errors
 /// If a thread cannot be started.
-pub fn serve_stdio(security: SecuritySettings) -> io::Result<()> {
+pub fn serve_stdio(access: WorkerAccess) -> io::Result<()> {
     let (input, output) = (Box::new(io::stdin()), Box::new(io::stdout()));
     let pipe = Pipe::new(input, output, Arc::default(), WORKER_SILENCE_MAX)?;
     let deadline = pipe.deadline();
-    let leader = Arc::new(LeaderService::new(security.clone()));
+    let leader = Arc::new(LeaderService::new(access.credentials.clone()));
     let own_leader = leader.clone();
     let session = thread::Builder::new().spawn(move || {
-        let session = Session::shared(security, ClockAnchor::wall());
+        let session = Session::shared(access, ClockAnchor::wall());
         serve_pipe(&pipe, &Arc::downgrade(&session), Caller::Parent(&own_leader))
     })?;
     let mut alive_at = Instant::now();
@@ -68,11 +76,10 @@ pub fn serve_stdio(security: SecuritySettings) -> io::Result<()> {
 }
 
 /// Works for each runner that comes to `listener` with `secret`, until the process ends.
-/// `security` has the credentials for loads that use TLS or SASL.
-pub fn serve(listener: &TcpListener, secret: &str, security: &SecuritySettings) {
+pub fn serve(listener: &TcpListener, secret: &str, access: &WorkerAccess) {
     thread::scope(|scope| {
         for socket in listener.incoming() {
-            let work = |socket| move || work_for(socket, secret, security, ClockAnchor::wall());
+            let work = |socket| move || work_for(socket, secret, access, ClockAnchor::wall());
             if socket.and_then(|it| thread::Builder::new().spawn_scoped(scope, work(it))).is_err() {
                 // Descriptors and threads come back as silent strangers are given up.
                 thread::sleep(Duration::from_millis(100));
@@ -84,11 +91,11 @@ pub fn serve(listener: &TcpListener, secret: &str, security: &SecuritySettings) 
 fn work_for(
     socket: TcpStream,
     secret: &str,
-    security: &SecuritySettings,
+    access: &WorkerAccess,
     anchor: ClockAnchor,
 ) -> io::Result<()> {
     let Some(pipe) = greeting::answer(socket, secret)? else { return Ok(()) };
-    let session = Session::shared(security.clone(), anchor);
+    let session = Session::shared(access.clone(), anchor);
     serve_pipe(&pipe, &Arc::downgrade(&session), Caller::Runner)
 }
 
@@ -133,7 +140,7 @@ fn serve_pipe(pipe: &Pipe, session: &Weak<Mutex<Session>>, caller: Caller<'_>) -
 
 /// What a worker keeps for one run.
 struct Session {
-    security: SecuritySettings,
+    access: WorkerAccess,
     anchor: ClockAnchor,
     nodes: HostedNodes,
     clients: Local,
@@ -141,28 +148,23 @@ struct Session {
 }
 
 impl Session {
-    fn shared(security: SecuritySettings, anchor: ClockAnchor) -> Arc<Mutex<Self>> {
+    fn shared(access: WorkerAccess, anchor: ClockAnchor) -> Arc<Mutex<Self>> {
         let (nodes, clients, observer) = Default::default();
-        Arc::new(Mutex::new(Self { security, anchor, nodes, clients, observer }))
+        Arc::new(Mutex::new(Self { access, anchor, nodes, clients, observer }))
     }
 
     fn handle(&mut self, request: Request) -> serde_json::Result<Vec<u8>> {
         match request {
             Request::Time => response(Ok(self.anchor.ns_at(Instant::now()))),
             Request::RoundTrip(servers) => response(Ok(broker::round_trip(&servers))),
-            Request::Prepare(mut job, place) => {
-                response(with_credentials(&job.scenario, &self.security).and_then(|scenario| {
-                    job.scenario = scenario;
-                    job.scenario.validate()?;
-                    self.clients.prepare(&job, place)
-                }))
-            }
+            Request::Prepare(job, place) => response(self.prepare(*job, place)),
             Request::Start { at_ns } => response(self.clients.start(self.anchor.instant(at_ns))),
             Request::Read => response(self.clients.read()),
             Request::ReplaceConsumer(index, step) => {
                 response(self.clients.replace_consumer(index, step))
             }
             Request::Stop => response(self.clients.stop()),
+            Request::AwaitsApplication(end) => response(self.clients.awaits_application(end)),
             Request::Status => response(self.status()),
             Request::Checkpoint => response(self.clients.checkpoint()),
             Request::Finish => response(self.clients.finish()),
@@ -192,6 +194,15 @@ impl Session {
         }
     }
 
+    fn prepare(&mut self, mut job: Job, place: SetPosition) -> Result<Option<String>> {
+        job.scenario = with_credentials(&job.scenario, &self.access.credentials)?;
+        job.scenario.validate()?;
+        if let Some(recipe) = &mut job.extras.recipe {
+            recipe.load(&job.scenario, &*self.access.registries)?;
+        }
+        self.clients.prepare(&job, place)
+    }
+
     fn status(&mut self) -> Result<Status> {
         let status = self.clients.status()?;
         Ok(Status { usage: self.observer.without_timers(status.usage), ..status })
@@ -217,9 +228,18 @@ mod tests {
 
     use super::*;
     use crate::{
-        run::{job::Job, measure::load, remote::Remote},
+        run::{measure::load, remote::Remote},
         scenario::Scenario,
+        templates::{RegistryUrls, Schemas},
     };
+
+    struct NoRegistry;
+
+    impl Registries for NoRegistry {
+        fn open(&self, _: &RegistryUrls) -> std::result::Result<Arc<dyn Schemas>, String> {
+            Err("there is none".to_owned())
+        }
+    }
 
     const HOUR_NS: i64 = 3_600_000_000_000;
 
@@ -228,9 +248,9 @@ mod tests {
         let address = listener.local_addr().expect("bound").to_string();
         let mut anchor = ClockAnchor::wall();
         anchor.ns += ahead_ns;
-        thread::spawn(move || {
-            work_for(listener.accept()?.0, "right", &SecuritySettings::default(), anchor)
-        });
+        let access =
+            WorkerAccess { credentials: Credentials::default(), registries: Arc::new(NoRegistry) };
+        thread::spawn(move || work_for(listener.accept()?.0, "right", &access, anchor));
         Remote::connect(&address, secret)
     }
 

@@ -2,12 +2,17 @@
 
 use std::{collections::BTreeSet, ops::Range};
 
-use millrace_base::text::escape_controls;
-use millrace_client::error::{ClientError, Result};
+use millrace_base::text::{escape_controls, split_setting};
+use millrace_client::{
+    error::{ClientError, Result},
+    security::ClientSecurity,
+};
 
 use super::{
     choices::{Assignment, Driver, Mode},
+    expectation::Expectation,
     fields::Scenario,
+    kinds::names,
     place::Place,
 };
 use crate::{arrivals::Pattern, settings::first_broken};
@@ -34,7 +39,42 @@ impl Scenario {
         Ok((!self.reply_topic.is_empty()).then_some(places))
     }
 
+    /// The rules of `--expect`.
+    pub(crate) fn expectations(&self) -> Result<Vec<Expectation>> {
+        let parse = |text: &String| {
+            let refusal =
+                |why| ClientError::invalid(escape_controls(&format!("--expect {text}: {why}")));
+            Expectation::parse(text).map_err(refusal)
+        };
+        self.expect.iter().map(parse).collect()
+    }
+
+    fn validate_replies(&self) -> Result<()> {
+        let is_setting =
+            |it: &String| split_setting(it).is_some_and(|it| ClientSecurity::is_setting(it.0));
+        first_broken(&[
+            (
+                !self.reply_topic.is_empty() || !self.checks_replies() && !self.has_reply_cluster(),
+                "--expect, --error-topic and --reply-bootstrap-server need --reply-topic",
+            ),
+            (
+                self.error_topic.is_empty() || names(&self.error_topic).count() > 0,
+                "--error-topic names no topic",
+            ),
+            (
+                self.reply_property.is_empty() || self.has_reply_cluster(),
+                "the security settings of the replies need --reply-bootstrap-server",
+            ),
+            (
+                self.reply_property.iter().all(is_setting),
+                "--reply-property takes only TLS and SASL settings",
+            ),
+        ])?;
+        self.expectations().map(drop)
+    }
+
     pub(super) fn validate_application(&self) -> Result<()> {
+        self.validate_replies()?;
         let place = self.match_places()?.map(|it| it.0);
         self.validate_encoding(place.as_ref())?;
         first_broken(&[
@@ -46,7 +86,10 @@ impl Scenario {
                 !self.has_application() || !self.topic.is_empty(),
                 "--reply-topic and --watch-group need --topic, which the application reads",
             ),
-            (place.is_none() || self.reply_topics().count() > 0, "--reply-topic names no topic"),
+            (
+                place.is_none() || names(&self.reply_topic).count() > 0,
+                "--reply-topic names no topic",
+            ),
             (place.is_none() || self.consumers > 0, "--reply-topic needs --consumers 1 or more"),
             ((1..=540).contains(&self.reply_timeout_s), "--reply-timeout must be 1 s to 9 minutes"),
             (
@@ -114,6 +157,14 @@ impl Scenario {
             ));
         }
         notices
+    }
+
+    /// Whether each measured rate lasts long enough to show that the application keeps up.
+    pub(super) fn judges_every_rate(&self) -> bool {
+        let parts = self.parts_by_rate(self.end().as_secs());
+        let long = parts.iter().filter(|it| it.1.end - it.1.start >= self.shortest_part_s());
+        let long = BTreeSet::from_iter(long.map(|it| it.0));
+        parts.iter().all(|it| long.contains(&it.0))
     }
 
     fn shortest_part_s(&self) -> u64 {

@@ -174,7 +174,25 @@ impl Scenario {
         among(&self.consumer_property, &self.producer_property)
     }
 
-    /// Whether any client uses TLS or SASL.
+    /// The security settings of the replies' own cluster. It gets none of the other's.
+    pub(crate) fn reply_security(&self) -> SecuritySettings {
+        among(&self.reply_property, &[])
+    }
+
+    /// The address and the security settings for the replies to a load on `servers`.
+    pub(crate) fn reply_cluster<'s>(&'s self, servers: &'s str) -> (&'s str, SecuritySettings) {
+        match self.has_reply_cluster() {
+            true => (&self.reply_bootstrap_server, self.reply_security()),
+            false => (servers, self.consumer_security()),
+        }
+    }
+
+    /// Replaces the security settings of the replies' own cluster.
+    pub fn set_reply_security(&mut self, settings: &SecuritySettings) {
+        self.reply_property = settings.iter().map(|it| format!("{}={}", it.0, it.1)).collect();
+    }
+
+    /// Whether any client of the load's own cluster uses TLS or SASL.
     #[must_use]
     pub fn is_secured(&self) -> bool {
         self.producer_security().is_secured() || self.consumer_security().is_secured()

@@ -110,6 +110,7 @@ impl Scenario {
         if !self.reply_topic.is_empty() {
             let place = if self.r#match.is_empty() { "key" } else { &self.r#match };
             write!(out, ", replies matched by {place} within {} s", self.reply_timeout_s)?;
+            out.write_str(if self.has_reply_cluster() { " on another cluster" } else { "" })?;
         }
         if !self.watch_group.is_empty() {
             write!(out, ", watching group {}", self.watch_group)?;

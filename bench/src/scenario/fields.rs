@@ -261,7 +261,7 @@ pub struct Scenario {
     pub design: Design,
     /// Exit with code 4 unless a figure keeps this limit, such as p99=20ms, end-to-end.p99.9=1s,
     /// rate=50k, duplicated=0 or bulk-load.p99=50ms, or for an application reply.p99=200ms,
-    /// unanswered=0.1% or lag=30s; may be repeated
+    /// unanswered=0.1%, errors=1%, lag=30s or keeps-up; may be repeated
     #[arg(long, value_name = "FIGURE=VALUE")]
     pub limit: Vec<String>,
     /// Time each record of --topic until your application's reply is in this topic, or in one of
@@ -280,6 +280,19 @@ pub struct Scenario {
     #[arg(help_heading = APPLICATION)]
     #[serde(deserialize_with = "quantity::field::seconds")]
     pub reply_timeout_s: u64,
+    /// A reply is an error unless it keeps this rule, such as field:status=OK, '!header:error',
+    /// 'value~^OK' or 'field:sum={{request field:sum}}'; may be repeated
+    #[arg(long, value_name = "RULE", help_heading = APPLICATION)]
+    pub expect: Vec<String>,
+    /// Also read this topic, or several with commas, and count each reply in it as an error
+    #[arg(long, value_name = "NAME", help_heading = APPLICATION)]
+    pub error_topic: String,
+    /// The cluster of the reply topics and error topics [default: that of --topic]
+    #[arg(long, value_name = "HOST:PORT", help_heading = APPLICATION)]
+    pub reply_bootstrap_server: String,
+    /// A TLS or SASL setting for that cluster, over --reply-command-config; may be repeated
+    #[arg(long, value_name = "NAME=VALUE", help_heading = APPLICATION)]
+    pub reply_property: Vec<String>,
     /// Measure the lag of your application's group, without joining it
     #[arg(long, value_name = "NAME", help_heading = APPLICATION)]
     pub watch_group: String,
@@ -395,6 +408,10 @@ const DEFAULTS: Scenario = Scenario {
     r#match: String::new(),
     reply_match: String::new(),
     reply_timeout_s: 10,
+    expect: Vec::new(),
+    error_topic: String::new(),
+    reply_bootstrap_server: String::new(),
+    reply_property: Vec::new(),
     watch_group: String::new(),
     key_template: String::new(),
     value_template: String::new(),

@@ -1,6 +1,6 @@
 //! What kind of load a scenario is: the questions that its fields alone answer.
 
-use std::time::Duration;
+use std::{collections::BTreeSet, time::Duration};
 
 use super::{
     choices::{Assignment, BatchAs, Driver, Mode},
@@ -8,6 +8,11 @@ use super::{
     fields::Scenario,
 };
 use crate::{queue, result::Activity};
+
+/// The names in a list with commas.
+pub(super) fn names(list: &str) -> impl Iterator<Item = &str> {
+    list.split(',').map(str::trim).filter(|it| !it.is_empty())
+}
 
 impl Scenario {
     /// When the load ends, since its start.
@@ -131,11 +136,36 @@ impl Scenario {
     /// Whether the topics must exist, because an application reads and writes them. Replies from
     /// the load's own topic need no application.
     pub(crate) fn needs_existing_topics(&self) -> bool {
-        !self.watch_group.is_empty() || self.reply_topics().any(|it| it != self.topic)
+        !self.watch_group.is_empty()
+            || self.has_reply_cluster()
+            || self.reply_topics().iter().any(|it| *it != self.topic)
     }
 
-    pub(crate) fn reply_topics(&self) -> impl Iterator<Item = &str> {
-        self.reply_topic.split(',').map(str::trim).filter(|it| !it.is_empty())
+    /// The topics that are read for replies, each once. The error topics are among them.
+    pub(crate) fn reply_topics(&self) -> Vec<&str> {
+        let mut seen = BTreeSet::new();
+        let all = names(&self.reply_topic).chain(names(&self.error_topic));
+        all.filter(|it| seen.insert(*it)).collect()
+    }
+
+    pub(crate) fn is_error_topic(&self, name: &str) -> bool {
+        names(&self.error_topic).any(|it| it == name)
+    }
+
+    /// The flag that names one of the reply topics.
+    pub(crate) fn reply_flag(&self, name: &str) -> &'static str {
+        if self.is_error_topic(name) { "--error-topic" } else { "--reply-topic" }
+    }
+
+    /// Whether a reply can be an error.
+    pub(crate) fn checks_replies(&self) -> bool {
+        !self.expect.is_empty() || !self.error_topic.is_empty()
+    }
+
+    /// Whether the replies are on another cluster than the load's topics.
+    #[must_use]
+    pub fn has_reply_cluster(&self) -> bool {
+        !self.reply_bootstrap_server.is_empty()
     }
 
     pub(crate) fn reply_timeout(&self) -> Duration {

@@ -8,7 +8,8 @@
 //!
 //! | Layer | Parts |
 //! |---|---|
-//! | The syntax of single values | `choices`, `activity`, `fault`, `delay`, `place` |
+//! | The syntax of single values | `choices`, `activity`, `fault`, `delay` |
+//! | Places in a record | `json_field`, `place`, `expectation` |
 //! | The struct | `fields`, `kinds` |
 //! | What follows from it | `sizes`, `rate_steps`, `settle`, `file`, `imitation`, `clients` |
 //! | Its rules | `encoding`, `application`, `events`, `records`, `shaped`, `transactions` |
@@ -29,11 +30,13 @@ mod describe;
 mod driver_file;
 mod encoding;
 mod events;
+mod expectation;
 mod fault;
 mod fields;
 mod file;
 mod imitation;
 mod inputs;
+mod json_field;
 mod kinds;
 mod library;
 mod limit;
@@ -55,11 +58,13 @@ mod yaml;
 pub(crate) use application::{LAG_PART_MIN_S, PART_MIN_S};
 pub use choices::{Assignment, BatchAs, Content, Design, Driver, Durability, Format, Mode, Pacer};
 pub(crate) use describe::effective_settings;
+pub(crate) use expectation::{Expectation, Rule};
 pub use fault::Fault;
 pub(crate) use fault::{Action, NodeChoice};
 pub use fields::Scenario;
 pub(crate) use fields::{is_guarantee_setting, setting_name};
 pub use inputs::{Inputs, Tuning};
+pub(crate) use json_field::Wrappers;
 pub use library::names;
 pub(crate) use limit::{Latencies, Limit};
 pub use overrides::Overrides;

@@ -83,7 +83,7 @@ impl FromArgMatches for Overrides {
     }
 }
 
-fn lists(it: &mut Scenario) -> [&mut Vec<String>; 7] {
+fn lists(it: &mut Scenario) -> [&mut Vec<String>; 9] {
     [
         &mut it.topic_config,
         &mut it.producer_property,
@@ -92,5 +92,7 @@ fn lists(it: &mut Scenario) -> [&mut Vec<String>; 7] {
         &mut it.named_load,
         &mut it.header,
         &mut it.limit,
+        &mut it.expect,
+        &mut it.reply_property,
     ]
 }

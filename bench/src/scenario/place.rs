@@ -2,6 +2,7 @@
 
 use serde_json::Value;
 
+use super::json_field::{self, Wrappers};
 use crate::quantity::Parsed;
 
 #[derive(Clone, Debug, PartialEq)]
@@ -30,10 +31,21 @@ impl Place {
 }
 
 impl Path {
+    /// Whether it is the whole document.
+    pub(crate) fn is_whole(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// Puts the field in `out`, a string without its quotes. Returns whether it is there and not
+    /// null, or `None` if `json` is not JSON.
+    pub(crate) fn read(&self, json: &[u8], wrappers: Wrappers, out: &mut String) -> Option<bool> {
+        json_field::read(json, &self.0, wrappers, out)
+    }
+
     /// The field as text, if `json` has it.
     pub(crate) fn text_in(&self, json: &[u8]) -> Option<String> {
-        let mut document = serde_json::from_slice(json).ok()?;
-        Some(self.field(&mut document)?.to_string())
+        let mut text = String::new();
+        self.read(json, Wrappers::Any, &mut text)?.then_some(text)
     }
 
     pub(crate) fn field<'v>(&self, document: &'v mut Value) -> Option<&'v mut Value> {

@@ -76,6 +76,10 @@ impl Scenario {
                     "--vary {name}: a result must not hold your records; run each by itself"
                 )));
             }
+            // A replayed result would decide where the credentials of the replies are sent.
+            if matches!(&factor.varied, Varied::Field(key) if key == "reply_bootstrap_server") {
+                return Err(ClientError::invalid(format!("--vary {name}: run each by itself")));
+            }
             if !self.topic.is_empty() && factor.varied.needs_new_topic() {
                 return Err(ClientError::invalid(format!(
                     "--vary {name} needs a new topic for each value; remove --topic"

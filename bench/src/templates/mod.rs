@@ -4,6 +4,7 @@
 //! they are loaded, so a later error needs to quote no value, and none gets into a result.
 
 mod field;
+mod files;
 mod identity;
 mod numbers;
 mod placeholder;
@@ -30,8 +31,9 @@ use crate::{
     scenario::{Format, Path, Place, Scenario},
 };
 
+pub(crate) use files::Files;
 pub(crate) use identity::Identity;
-pub use schemas::{Encoder, Schemas, Step};
+pub use schemas::{Encoder, Registries, RegistryUrls, Schemas, Step};
 
 /// The least number of records that are made for a check. A load validates one in so many.
 const CHECKED: usize = 100;
@@ -51,6 +53,7 @@ pub(crate) struct Templates {
     /// The share of records without a value.
     tombstones: f64,
     seed: u64,
+    files: Files,
 }
 
 /// One record. A key or a value is `None` if the load has no template for it.
@@ -112,7 +115,7 @@ fn field(
 
 /// The schema that `flag` names by its `subject`, or that its flag for `files` names.
 fn encoder(
-    schemas: Option<&dyn Schemas>,
+    (schemas, sources): (Option<&dyn Schemas>, &mut Files),
     flag: &str,
     [subject, files, message]: [&str; 3],
     id: i32,
@@ -131,7 +134,7 @@ fn encoder(
             (format!("{flag} {subject}"), found.map_err(|why| why + &advice))
         }
         _ => {
-            let texts = schema_files(&format!("{flag}-file"), files)?;
+            let texts = schema_files(&format!("{flag}-file"), files, sources)?;
             let id = Some(id).filter(|it| *it > 0);
             let found = schemas.and_then(|it| it.encoder_of_files(&texts, message, id));
             (format!("{flag}-file {files}"), found)
@@ -143,12 +146,23 @@ fn encoder(
 impl Templates {
     /// Reads the files and schemas of `load`, and checks that they give valid records.
     pub(crate) fn load(load: &Scenario, schemas: Option<&dyn Schemas>) -> Result<Self> {
+        Self::of_files(load, schemas, Files::local())
+    }
+
+    /// The same from the `files` that another process has read.
+    pub(crate) fn of_files(
+        load: &Scenario,
+        schemas: Option<&dyn Schemas>,
+        mut files: Files,
+    ) -> Result<Self> {
         let unique = load.match_places()?.map(|it| it.0);
-        let Sources { key, value, headers, shared } = Sources::read(load, unique.as_ref())?;
+        let Sources { key, value, headers, shared } =
+            Sources::read(load, unique.as_ref(), &mut files)?;
         let of_key = [&*load.key_schema, &load.key_schema_file, ""];
-        let key_encoder = encoder(schemas, "--key-schema", of_key, load.key_schema_id)?;
+        let key_encoder =
+            encoder((schemas, &mut files), "--key-schema", of_key, load.key_schema_id)?;
         let of_value = [&*load.schema, &load.schema_file, &load.message];
-        let value_encoder = encoder(schemas, "--schema", of_value, load.schema_id)?;
+        let value_encoder = encoder((schemas, &mut files), "--schema", of_value, load.schema_id)?;
         let whole_key = (unique == Some(Place::Key)).then(Path::default);
         let path = if let Some(Place::Field(path)) = &unique { Some(path) } else { None };
         let header = |(name, source): (String, Source)| {
@@ -161,6 +175,7 @@ impl Templates {
             headers: headers.into_iter().map(header).collect::<Result<_>>()?,
             tombstones: load.tombstones,
             seed: load.seed,
+            files,
         };
         templates.check(unique.as_ref(), &shared.table).map(|()| templates)
     }
@@ -197,14 +212,36 @@ impl Templates {
     }
 
     fn text_at(&self, place: &Place, record: &Record) -> Option<String> {
-        match place {
-            Place::Key => Some(record.key.as_ref()?.text().to_owned()),
-            Place::Header(name) => {
-                let at = self.headers.iter().rposition(|it| it.0 == *name)?;
-                Some(record.headers[at].text().to_owned())
-            }
-            Place::Field(path) => path.text_in(record.value.as_ref()?.text().as_bytes()),
+        let text = self.part_with(place, record)?;
+        if let Place::Field(path) = place {
+            path.text_in(text.as_bytes())
+        } else {
+            Some(text.into())
         }
+    }
+
+    /// The key, the header or the value of `record` that has `place`, before it was encoded.
+    pub(crate) fn part_with<'r>(&self, place: &Place, record: &'r Record) -> Option<&'r str> {
+        let made = match place {
+            Place::Key => record.key.as_ref(),
+            Place::Header(name) => {
+                record.headers.get(self.headers.iter().rposition(|it| it.0 == *name)?)
+            }
+            Place::Field(_) => record.value.as_ref().filter(|_| !record.is_tombstone),
+        };
+        made.map(Made::text)
+    }
+
+    pub(crate) fn files(&self) -> &Files {
+        &self.files
+    }
+
+    /// The schemas of the keys and of the values.
+    pub(crate) fn encoders(&self) -> [Option<&dyn Encoder>; 2] {
+        [&self.key, &self.value].map(|field| match field {
+            Some(Field::Encoded(_, it) | Field::Invented(it, _)) => Some(&**it),
+            _ => None,
+        })
     }
 
     fn fill(&self, mut draw: Draw, record: &mut Record) -> Filled {

@@ -1,11 +1,30 @@
 //! What templates and replies need of schemas. The benchmark itself knows no format.
 
-use std::fmt::Debug;
+use std::{fmt::Debug, sync::Arc};
 
 use millrace_client::registry::Frame;
+use serde::{Deserialize, Serialize};
 
 /// A step into a record as JSON: an object's key, or `None` for an array's item.
 pub type Step = Option<String>;
+
+/// Where the schema registries of a load are. No URL has a login.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct RegistryUrls {
+    /// That of the records.
+    pub of_records: Option<String>,
+    /// That of the replies, if they have their own.
+    pub of_replies: Option<String>,
+}
+
+/// How a worker gets to the registries of a load.
+pub trait Registries: Send + Sync {
+    /// The runner's registries, with the worker's own logins. They are not contacted yet.
+    ///
+    /// # Errors
+    /// If a URL or the worker's settings are invalid.
+    fn open(&self, urls: &RegistryUrls) -> Result<Arc<dyn Schemas>, String>;
+}
 
 /// The formats, and perhaps a schema registry. Each error is a clause for a person.
 pub trait Schemas: Debug + Send + Sync {
@@ -32,6 +51,9 @@ pub trait Schemas: Debug + Send + Sync {
     /// # Errors
     /// If its schema is unknown or does not fit. The error quotes nothing of the record.
     fn decode(&self, frame: &Frame<'_>) -> Result<String, String>;
+
+    /// Where its registries are.
+    fn urls(&self) -> RegistryUrls;
 }
 
 /// One schema.

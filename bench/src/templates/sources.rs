@@ -6,6 +6,7 @@ use millrace_base::text::{self, FileKind, escape_controls};
 use millrace_client::error::{ClientError, Result};
 
 use super::{
+    Files,
     syntax::Names,
     table::Table,
     template::{Shared, Template},
@@ -45,15 +46,15 @@ fn format_of(file: &Path) -> Option<Format> {
 
 impl Source {
     /// `given` is the text itself, or a file's name, which may follow an `@`.
-    fn of_flag(flag: &str, given: &str, format: Format) -> Result<Option<Self>> {
+    fn of_flag(flag: &str, given: &str, format: Format, files: &mut Files) -> Result<Option<Self>> {
         let is_named = !given.contains(['{', '"', '<'])
             && (given.contains('/') || format_of(given.as_ref()).is_some());
-        let is_file = is_named || Path::new(given).is_file();
+        let is_file = is_named || files.has(given);
         let Some(file) = given.strip_prefix('@').or(is_file.then_some(given)) else {
             let own = || Self { origin: flag.to_owned(), text: given.to_owned(), format };
             return Ok((!given.is_empty()).then(own));
         };
-        let text = read(flag, file, FileKind::Payload)?;
+        let text = files.read(flag, file, FileKind::Payload)?;
         let text = text.trim_end_matches('\n').to_owned();
         let format = format_of(file.as_ref()).filter(|_| format == Format::Auto).unwrap_or(format);
         Ok(Some(Self { origin: format!("{flag} {file}"), text, format }))
@@ -70,10 +71,6 @@ impl Source {
     }
 }
 
-fn read(flag: &str, file: &str, kind: FileKind) -> Result<String> {
-    text::read(Path::new(file), kind).map_err(|it| ClientError::invalid(format!("{flag} {it}")))
-}
-
 /// All templates of a load, and the names and columns that they share.
 pub(crate) struct Sources {
     pub(crate) key: Option<Source>,
@@ -84,11 +81,12 @@ pub(crate) struct Sources {
 
 impl Sources {
     /// Adds the key or the header that is to be `unique`, unless the load has its own.
-    pub(crate) fn read(load: &Scenario, unique: Option<&Place>) -> Result<Self> {
+    pub(crate) fn read(load: &Scenario, unique: Option<&Place>, files: &mut Files) -> Result<Self> {
         let needs_key = unique == Some(&Place::Key) && !load.has_key_schema();
-        let key = Source::of_flag("--key-template", &load.key_template, load.key_format)?;
+        let key = Source::of_flag("--key-template", &load.key_template, load.key_format, files)?;
         let key = key.or(needs_key.then(|| Source::unique(load.key_format)));
-        let value = Source::of_flag("--value-template", &load.value_template, load.value_format)?;
+        let value =
+            Source::of_flag("--value-template", &load.value_template, load.value_format, files)?;
         let mut headers = Vec::new();
         for header in &load.header {
             let (name, text) = setting("--header", header)?;
@@ -112,17 +110,26 @@ impl Sources {
         }
         wanted.sort_unstable();
         wanted.dedup();
-        Ok(Self { key, value, headers, shared: Shared { names, table: table(load, &wanted)? } })
+        Ok(Self {
+            key,
+            value,
+            headers,
+            shared: Shared { names, table: table(load, &wanted, files)? },
+        })
     }
 }
 
 /// The path and the text of each file in a list with commas.
-pub(crate) fn schema_files(flag: &str, list: &str) -> Result<Vec<(String, String)>> {
-    let named = |file: &str| Ok((file.to_owned(), read(flag, file, FileKind::Json)?));
+pub(crate) fn schema_files(
+    flag: &str,
+    list: &str,
+    files: &mut Files,
+) -> Result<Vec<(String, String)>> {
+    let named = |file: &str| Ok((file.to_owned(), files.read(flag, file, FileKind::Json)?));
     list.split(',').map(str::trim).map(named).collect()
 }
 
-fn table(load: &Scenario, wanted: &[String]) -> Result<Table> {
+fn table(load: &Scenario, wanted: &[String], files: &mut Files) -> Result<Table> {
     let file = load.csv_file.as_str();
     let separator = match load.csv_separator.as_str() {
         "" => Separator::COMMA,
@@ -133,7 +140,7 @@ fn table(load: &Scenario, wanted: &[String]) -> Result<Table> {
         ("", None) => Ok(Table::default()),
         ("", Some(name)) => Err(refusal(&format!("{{{{csv {name}}}}}"), "pass --csv-file FILE")),
         (_, None) => Err(refusal("--csv-file", "no template has a column, such as {{csv NAME}}")),
-        _ => Table::parse(&read("--csv-file", file, FileKind::Csv)?, separator, &wanted)
+        _ => Table::parse(&files.read("--csv-file", file, FileKind::Csv)?, separator, &wanted)
             .map_err(|why| refusal(&format!("--csv-file {file}"), &why)),
     }
 }

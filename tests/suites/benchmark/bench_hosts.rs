@@ -21,7 +21,7 @@ const SECRET: &str = concat!("--secret-file=", env!("CARGO_MANIFEST_DIR"), "/../
 const STARTED: &str = "--targets=millrace+shards=1";
 
 /// Runs the remote command here, after a login message. Hosts named `down*` fail.
-const SSH: &str = "while [ $1 != -- ]; do shift; done
+pub(super) const SSH: &str = "while [ $1 != -- ]; do shift; done
     case $2 in down*) echo 'No route to host' >&2; exit 255; esac
     printf Welcome; export SSH_CONNECTION='127.0.0.1 1 127.0.0.1 22'; exec sh -c \"$3\"";
 

@@ -4,7 +4,7 @@
 use super::{Finding, Source, log_parts::check_order};
 
 /// Values and results, then the scenario, then what it is put on, the reports and the commands.
-const MODULES: [&str; 46] = [
+const MODULES: [&str; 47] = [
     "allocator",
     "cache",
     "compression",
@@ -17,6 +17,7 @@ const MODULES: [&str; 46] = [
     "spread",
     "tally",
     "topic",
+    "partition_counts",
     "queue",
     "arrivals",
     "payload",
@@ -54,12 +55,14 @@ const MODULES: [&str; 46] = [
 ];
 
 /// `bench/src/scenario/mod.rs` describes the layers.
-const SCENARIO: [&str; 34] = [
+const SCENARIO: [&str; 36] = [
     "choices",
     "activity",
     "fault",
     "delay",
+    "json_field",
     "place",
+    "expectation",
     "fields",
     "kinds",
     "sizes",

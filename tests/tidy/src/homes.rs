@@ -40,6 +40,7 @@ const HOMES: &[(&str, &[&str])] = &[
             "engine/base/src/config/client_metrics.rs",
             "engine/base/src/config/providers.rs",
             "formats/src/json_schema/pattern.rs",
+            "bench/src/scenario/expectation.rs",
             "tools/src/pattern.rs",
             "net/client/src/security/principal_rules.rs",
             "net/src/monitor/console/records/filter.rs",

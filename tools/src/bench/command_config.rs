@@ -15,6 +15,9 @@ pub(crate) struct CommandConfig {
     /// other settings do not change the load
     #[arg(long, value_name = "FILE")]
     command_config: Option<PathBuf>,
+    /// The same for replies on another cluster; its schema.registry.url decodes them
+    #[arg(long, value_name = "FILE")]
+    reply_command_config: Option<PathBuf>,
 }
 
 impl CommandConfig {
@@ -24,24 +27,37 @@ impl CommandConfig {
 
     /// Returns the file's security settings and its `bootstrap.servers`.
     pub(crate) fn read(&self) -> Outcome<(SecuritySettings, Option<String>)> {
-        let (mut security, mut servers) = (SecuritySettings::default(), None);
-        let Some(path) = &self.command_config else { return Ok((security, servers)) };
-        let (file, properties) = settings::properties("--command-config", path)?;
-        let mut ignored = Vec::new();
-        for property in &properties {
-            if property.name == "bootstrap.servers" {
-                servers = Some(property.value.trim().to_owned());
-            } else if !security.set_if_known(&property.name, property.value.trim())
-                && !REGISTRY_SETTINGS.contains(&&*property.name)
-            {
-                ignored.push(escape_controls(property.printable_name()));
-            }
-        }
-        if !ignored.is_empty() {
-            let names = ignored.join(", ");
-            notice!("millrace: {file}: ignoring {names}; the scenario and the flags set the load");
-        }
-        security.check_protocol()?;
-        Ok((security, servers))
+        read("--command-config", self.path())
     }
+
+    pub(crate) fn reply_path(&self) -> Option<&Path> {
+        self.reply_command_config.as_deref()
+    }
+
+    /// The same for the cluster of the replies.
+    pub(crate) fn read_for_replies(&self) -> Outcome<(SecuritySettings, Option<String>)> {
+        read("--reply-command-config", self.reply_path())
+    }
+}
+
+fn read(flag: &str, path: Option<&Path>) -> Outcome<(SecuritySettings, Option<String>)> {
+    let (mut security, mut servers) = (SecuritySettings::default(), None);
+    let Some(path) = path else { return Ok((security, servers)) };
+    let (file, properties) = settings::properties(flag, path)?;
+    let mut ignored = Vec::new();
+    for property in &properties {
+        if property.name == "bootstrap.servers" {
+            servers = Some(property.value.trim().to_owned());
+        } else if !security.set_if_known(&property.name, property.value.trim())
+            && !REGISTRY_SETTINGS.contains(&&*property.name)
+        {
+            ignored.push(escape_controls(property.printable_name()));
+        }
+    }
+    if !ignored.is_empty() {
+        let names = ignored.join(", ");
+        notice!("millrace: {file}: ignoring {names}; the scenario and the flags set the load");
+    }
+    security.check_protocol()?;
+    Ok((security, servers))
 }

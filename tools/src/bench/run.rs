@@ -256,7 +256,9 @@ impl Run {
         if !self.setup.names_a_target() {
             self.setup.lineup.targets.extend(self.setup.hosts.default_target().map(str::to_owned));
         }
-        Ok((inputs.scenario, inputs.conflicts))
+        let mut scenario = inputs.scenario;
+        self.setup.read_reply_config(&mut scenario)?;
+        Ok((scenario, inputs.conflicts))
     }
 }
 
@@ -282,13 +284,34 @@ impl Setup {
         Ok(security)
     }
 
+    /// Gives `scenario` the security settings of `--reply-command-config`, and its address unless
+    /// `scenario` has one.
+    fn read_reply_config(&self, scenario: &mut Scenario) -> Outcome {
+        if self.command_config.reply_path().is_none() {
+            return Ok(());
+        }
+        let (security, servers) = self.command_config.read_for_replies()?;
+        let own = std::mem::take(&mut scenario.reply_property);
+        scenario.set_reply_security(&security);
+        scenario.reply_property.extend(own);
+        if !scenario.has_reply_cluster() {
+            scenario.reply_bootstrap_server =
+                servers.filter(|it| !it.is_empty()).ok_or_else(|| {
+                    Failure::line(
+                        "--reply-command-config has no address; pass --reply-bootstrap-server",
+                    )
+                })?;
+        }
+        Ok(())
+    }
+
     /// Reads the payload files or the payload topic, and returns the load that follows from them.
     fn sample(
         &self,
         scenario: &Scenario,
         notices: &mut Vec<String>,
     ) -> Outcome<(Scenario, Samples)> {
-        let schemas = self.endpoints.schemas(scenario, &self.lineup, self.command_config.path())?;
+        let schemas = self.endpoints.schemas(scenario, &self.lineup, &self.command_config)?;
         let mut samples = Samples::of_files(scenario, schemas)?;
         if self.consent.dry_run {
             application::preview(scenario, &mut samples)?;
@@ -393,7 +416,6 @@ impl Setup {
     fn check_own_records(&self, scenario: &Scenario, purpose: Purpose) -> Outcome {
         let conflict = match purpose {
             _ if !scenario.has_own_records() => return Ok(()),
-            _ if self.hosts.has_workers() || !self.lineup.workers.is_empty() => "workers",
             _ if self.fsync_floor.is_some() => "--fsync-floor",
             Purpose::Explore(_) => "`bench tune`, which takes --payload-file",
             _ => return Ok(()),

@@ -1,15 +1,16 @@
 //! `millrace bench worker`: producers and consumers for a run that is led from elsewhere.
 
-use std::{net::TcpListener, path::PathBuf};
+use std::{net::TcpListener, path::PathBuf, sync::Arc};
 
 use clap::Args;
-use millrace_bench::run::{serve, serve_stdio};
+use millrace_bench::run::{Credentials, WorkerAccess, serve, serve_stdio};
 use millrace_engine::text::{self, FileKind};
 
 use super::command_config::CommandConfig;
 use crate::{
     failure::{Failure, Outcome},
     output::Output,
+    schemas::WorkerRegistries,
 };
 
 /// Generate load for runs that list this process in --workers
@@ -58,10 +59,15 @@ impl Worker {
                 "a worker needs a secret, or anyone could use it; pass a non-empty --secret-file",
             ));
         }
-        let (security, _) = self.command_config.read()?;
-        security.build()?;
+        let files = &self.command_config;
+        let credentials =
+            Credentials { cluster: files.read()?.0, replies: files.read_for_replies()?.0 };
+        credentials.cluster.build()?;
+        credentials.replies.build()?;
+        let registries = Arc::new(WorkerRegistries::new(files.path(), files.reply_path()));
+        let access = WorkerAccess { credentials, registries };
         if self.stdio {
-            return serve_stdio(security).map_err(|error| Failure::line(error.to_string()));
+            return serve_stdio(access).map_err(|error| Failure::line(error.to_string()));
         }
         let failed = |error| Failure::line(format!("--listen {}: {error}", self.listen));
         let listener = TcpListener::bind(&self.listen).map_err(failed)?;
@@ -69,7 +75,7 @@ impl Worker {
         let mut output = Output::new();
         output.line(&format!("a worker listens on {address}"))?;
         output.flush()?;
-        serve(&listener, &secret, &security);
+        serve(&listener, &secret, &access);
         Ok(())
     }
 }

@@ -40,6 +40,13 @@ impl Address {
     }
 }
 
+/// The registry of a properties `file`, if that has its URL.
+pub(crate) fn named_in(file: Option<&Path>) -> Outcome<Option<Registry>> {
+    let Some(path) = file else { return Ok(None) };
+    let has_url = settings::properties("--command-config", path)?.1.iter().any(|it| it.name == URL);
+    has_url.then(|| connect(None, file, None, false)).transpose()
+}
+
 /// The sources are, weakest first: the profile, the file and `url`. Without any, the default is
 /// used if the command `is_local`. Another cluster's records must not get the IDs of a local one.
 pub(crate) fn connect(

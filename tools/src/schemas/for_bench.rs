@@ -4,14 +4,16 @@ use std::{
     borrow::Cow,
     collections::HashMap,
     fmt,
+    path::{Path, PathBuf},
     sync::{Arc, Mutex, PoisonError},
 };
 
-use millrace_bench::templates::{self, Schemas, Step};
+use millrace_bench::templates::{self, Registries, RegistryUrls, Schemas, Step};
 use millrace_formats::Codec;
 use millrace_net::client::registry::{Frame, SchemaId};
 
-use super::{Encoder, Named, Registry, context::context_of, files, records::KEPT_MAX};
+use super::{Encoder, Named, Registry, address, context::context_of, files, records::KEPT_MAX};
+use crate::failure::Outcome;
 
 /// A codec, or why a schema gives none. A failure is kept too, so that no reply waits for it again.
 type Found = Arc<Result<Codec, String>>;
@@ -22,24 +24,29 @@ pub(crate) struct BenchSchemas(Mutex<State>);
 
 struct State {
     registry: Option<Registry>,
+    /// That of the replies, if they have their own. Its IDs mean other schemas.
+    of_replies: Option<Registry>,
     codecs: HashMap<SchemaId, Found>,
-    /// That of the records which are written. The replies are taken to be in it too.
+    /// That of the records which are written. Replies in the same registry are in it too.
     context: String,
 }
 
 impl BenchSchemas {
-    pub(crate) fn new(registry: Option<Registry>) -> Self {
-        Self(Mutex::new(State { registry, codecs: HashMap::new(), context: String::new() }))
+    pub(crate) fn new(registry: Option<Registry>, of_replies: Option<Registry>) -> Self {
+        let codecs = HashMap::new();
+        Self(Mutex::new(State { registry, of_replies, codecs, context: String::new() }))
     }
 
     fn codec(&self, id: SchemaId) -> Found {
-        let State { registry, codecs, context } =
+        let State { registry, of_replies, codecs, context } =
             &mut *self.0.lock().unwrap_or_else(PoisonError::into_inner);
         if codecs.len() >= KEPT_MAX {
             codecs.clear();
         }
-        let mut find = || -> Result<Codec, String> {
-            let reader = registry.as_mut().ok_or(NO_REGISTRY)?.reader(id, context);
+        let context = if of_replies.is_some() { "" } else { context.as_str() };
+        let registry = of_replies.as_mut().or(registry.as_mut());
+        let find = || -> Result<Codec, String> {
+            let reader = registry.ok_or(NO_REGISTRY)?.reader(id, context);
             Ok(reader.map_err(|it| it.to_string())??.codec)
         };
         codecs.entry(id).or_insert_with(|| Arc::new(find())).clone()
@@ -84,6 +91,40 @@ impl Schemas for BenchSchemas {
             }
             Err(why) => Err(format!("its schema {id} is not available: {why}")),
         }
+    }
+
+    fn urls(&self) -> RegistryUrls {
+        let state = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let [of_records, of_replies] =
+            [&state.registry, &state.of_replies].map(|it| it.as_ref().map(Registry::url));
+        RegistryUrls { of_records, of_replies }
+    }
+}
+
+/// A worker's properties files for the cluster of a load, and for that of its replies.
+pub(crate) struct WorkerRegistries([Option<PathBuf>; 2]);
+
+impl WorkerRegistries {
+    pub(crate) fn new(of_records: Option<&Path>, of_replies: Option<&Path>) -> Self {
+        Self([of_records, of_replies].map(|it| it.map(Path::to_owned)))
+    }
+}
+
+/// The runner's registry at `url`. The worker's `file` may name another address for it.
+fn reach(url: Option<&str>, file: Option<&Path>) -> Outcome<Option<Registry>> {
+    let at = |url| {
+        address::named_in(file)?.map_or_else(|| address::connect(Some(url), file, None, false), Ok)
+    };
+    url.map(at).transpose()
+}
+
+impl Registries for WorkerRegistries {
+    fn open(&self, urls: &RegistryUrls) -> Result<Arc<dyn Schemas>, String> {
+        let reach = |url: &Option<String>, file: &Option<PathBuf>| {
+            reach(url.as_deref(), file.as_deref()).map_err(|it| it.to_string())
+        };
+        let of_replies = reach(&urls.of_replies, &self.0[1])?;
+        Ok(Arc::new(BenchSchemas::new(reach(&urls.of_records, &self.0[0])?, of_replies)))
     }
 }
 

@@ -22,8 +22,8 @@ use self::{
     registry::{id_path, items, setting_path, text_of, type_of, version_path},
 };
 pub(crate) use self::{
-    address::connect,
-    for_bench::BenchSchemas,
+    address::{connect, named_in},
+    for_bench::{BenchSchemas, WorkerRegistries},
     records::{Decoder, Encoder},
     registry::{Named, Registry},
 };

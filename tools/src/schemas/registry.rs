@@ -126,6 +126,11 @@ impl Registry {
         Self(client)
     }
 
+    /// Its URL without a login.
+    pub(super) fn url(&self) -> String {
+        self.0.url()
+    }
+
     /// The outer error is for a registry that cannot be used at the moment.
     pub(crate) fn ask(
         &mut self,

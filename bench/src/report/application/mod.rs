@@ -1,6 +1,9 @@
 //! The user's application in a report: its latency and lag at each rate.
 
+mod details;
 mod plot;
+
+pub(crate) use details::{error_lines, tables};
 
 use super::{
     chart::{self, figure, section},
@@ -10,7 +13,7 @@ use super::{
     timeline::{self, Panel},
 };
 use crate::{
-    figure::{Figure, LAG, LAG_TIME, RATE, REPEATED, Span, UNANSWERED},
+    figure::{ERRORS, Figure, LAG, LAG_TIME, RATE, REPEATED, Span, UNANSWERED},
     result::{RateFigures, RunResult, TargetResult},
     scenario::Scenario,
     units::{self, count, rate},
@@ -90,6 +93,9 @@ pub(crate) fn phrase(target: &TargetResult) -> String {
         text += &format!(
             ", reply p50 {p50} p99 {p99} max {max}, {unanswered} unanswered, {repeated} repeated"
         );
+        text.extend(ERRORS.measured(target).map(|it| format!(", {it} {ERRORS}")));
+        let each = target.reply_topics.iter().filter(|_| target.reply_topics.len() > 1);
+        text.extend(each.map(|it| format!(", {} in {}", count(Some(it.replies)), it.topic)));
     }
     if target.lag_max_records.is_some() {
         let [records, age] = [count(target.lag_max_records), seconds(target.lag_max_s)];
@@ -105,7 +111,8 @@ pub(crate) fn card(target: &TargetResult) -> Vec<Figure> {
     // Few records have no p99.
     let [large, other] = if latency.p99.is_some() { [99.0, 50.0] } else { [50.0, 90.0] };
     let last = if target.lag_max_records.is_some() { LAG } else { ack };
-    vec![reply.p(large), RATE, reply.p(other), reply.max(), UNANSWERED, REPEATED, last]
+    let wrong = if target.error_records.is_some() { ERRORS } else { REPEATED };
+    vec![reply.p(large), RATE, reply.p(other), reply.max(), UNANSWERED, wrong, last]
 }
 
 /// A column of the table of rates: its title, and its cell.
@@ -138,7 +145,8 @@ pub(crate) fn rows(all: &[Series]) -> Vec<Vec<String>> {
 
 const REPLY_NOTE: &str = "The line is the median time from a record's due time to its reply. Each \
     bar reaches up to the p99, or to the maximum if there are too few records. A cross marks a \
-    rate at which the latency kept growing, or over a tenth of the records got no reply.";
+    rate at which the latency kept growing, also in one partition, or over a tenth of the records \
+    got no reply.";
 
 const LAG_NOTE: &str = "The line is the greatest age of the oldest record that the group had not \
     committed, so it includes the commit interval. A cross marks a rate at which it kept growing.";
@@ -157,6 +165,11 @@ pub(crate) fn against_rate(views: &[TargetView<'_>]) -> Option<Element> {
             plot::draw(title, &all, has_replies, size)
         });
     (!all.is_empty()).then(|| section(title, note).child(chart).child(chart::table(&rows(&all))))
+}
+
+/// A section for each of the [`tables`].
+pub(crate) fn sections(views: &[TargetView<'_>]) -> impl Iterator<Item = Element> {
+    tables(views).into_iter().map(|it| section(it.title, it.note).child(chart::table(&it.rows)))
 }
 
 const PANELS: [Panel<'static>; 7] = [

@@ -1,10 +1,15 @@
 //! A load with the user's own records, and the threads that watch the application meanwhile.
 //!
-//! Producers note each record here before they send it. Readers of the reply topics and a watcher
-//! of the group run on the load's clock. A thread that fails makes the load invalid.
+//! Each process with producers has its own. Producers note each record here before they send it.
+//! Readers of the reply topics and a watcher of the group run on the load's clock. A thread that
+//! fails makes the load invalid.
 
+mod checks;
+mod contents;
 mod lag;
+mod observed;
 mod pending;
+mod recipe;
 mod replies;
 
 use std::{
@@ -17,36 +22,36 @@ use std::{
     time::Duration,
 };
 
-use millrace_client::{
-    error::{ClientError, Result},
-    security::ClientSecurity,
-};
-use serde::{Deserialize, Serialize};
+use millrace_client::error::{ClientError, Result};
 
 use self::{
+    checks::Checks,
+    contents::Matcher,
     lag::Watcher,
+    observed::Group,
     pending::Pending,
-    replies::{Matcher, Reader},
+    replies::{Inbox, Reader},
 };
 use super::clock::Clock;
 use crate::{
     payload::Stamp,
     scenario::Scenario,
     security,
-    templates::{Identity, Record, Schemas, Templates},
+    templates::{Identity, Record, Templates},
     topic,
 };
 
-pub(super) use lag::Lag;
-pub(super) use pending::{Replies, SecondOfReplies};
+#[cfg(test)]
+pub(super) use observed::PartitionLags;
+pub(super) use observed::{Lag, Latest, Observed, Replies, SecondOfPartition, SecondOfReplies};
+pub(super) use pending::Destination;
+pub(super) use recipe::Recipe;
+pub(super) use replies::Scratch;
 
 /// How long no reply must come before the application counts as finished, so that repeats are seen.
 const QUIET: Duration = SECOND;
 
 const SECOND: Duration = Duration::from_secs(1);
-
-/// How often the end of the replies is looked for.
-const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// A reader that works for this share of a second may have delayed the replies.
 const SATURATED_SHARE: f64 = 0.8;
@@ -54,31 +59,17 @@ const SATURATED_SHARE: f64 = 0.8;
 /// The longest wait for an application's backlog, in reply timeouts.
 const BACKLOG_TIMEOUTS: u32 = 30;
 
-/// What was seen of the application in one load.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub(crate) struct Observed {
-    pub(crate) replies: Option<Replies>,
-    /// The lag at the end of each second, where it is known.
-    pub(crate) lags: Vec<Option<Lag>>,
-    /// Whether the group reads only other topics than the load's, and those got no record.
-    #[serde(default)]
-    pub(crate) has_idle_topics: bool,
-    /// Why the replies or the lag are not known.
-    pub(crate) failure: Option<String>,
-}
-
-/// What the threads of such a load share.
+/// What the threads of such a load share in one process.
 #[derive(Debug)]
 pub(crate) struct Application {
     templates: Arc<Templates>,
-    schemas: Option<Arc<dyn Schemas>>,
     identity: Identity,
     producers: u64,
     /// Whether another load may follow, which must not meet the backlog of this one.
     has_successor: bool,
-    pending: Option<Mutex<Pending>>,
-    lags: Mutex<Vec<Option<Lag>>>,
-    has_idle_topics: AtomicBool,
+    inbox: Option<Inbox>,
+    /// `None` unless this process watches the group.
+    group: Option<Mutex<Group>>,
     failure: OnceLock<String>,
     /// `None` if the load was given up before its start.
     clock: OnceLock<Option<Clock>>,
@@ -94,91 +85,90 @@ pub(crate) fn check(load: &Scenario, servers: &str) -> Result<()> {
     if !load.needs_existing_topics() {
         return Ok(());
     }
-    let connect = |security: &ClientSecurity| security::admin(servers, security);
-    let mut writer = connect(&load.producer_security().build()?)?;
+    let mut writer = security::admin(servers, &load.producer_security().build()?)?;
     for name in topic::names(&load.topic, load.topics) {
         topic::existing_partitions(&mut writer, "--topic", &name)?;
     }
-    let mut reader = connect(&load.consumer_security().build()?)?;
+    let (reply_servers, settings) = load.reply_cluster(servers);
+    let reader = settings.build().and_then(|it| security::admin(reply_servers, &it));
+    let mut reader = reader.map_err(|error| match load.has_reply_cluster() {
+        true => error.during("the cluster of the replies"),
+        false => error,
+    })?;
     for name in load.reply_topics() {
-        topic::existing_partitions(&mut reader, "--reply-topic", name)?;
-        topic::require_read(&mut reader, "--reply-topic", name)?;
+        topic::existing_partitions(&mut reader, load.reply_flag(name), name)?;
+        topic::require_read(&mut reader, load.reply_flag(name), name)?;
     }
     if load.watch_group.is_empty() { Ok(()) } else { Watcher::connect(load, servers).map(drop) }
 }
 
 impl Application {
-    pub(crate) fn new(
-        load: &Scenario,
-        templates: Arc<Templates>,
-        schemas: Option<Arc<dyn Schemas>>,
-        has_successor: bool,
-    ) -> Self {
-        Self {
+    /// That of the process with the producers `own`. The one with the first watches the group.
+    fn new(load: &Scenario, recipe: &Recipe, own: &[u32]) -> Result<Self> {
+        let templates = recipe.templates()?;
+        let identity = recipe.identity();
+        let inbox = load.match_places()?.map(|places| -> Result<Inbox> {
+            let checks = Checks::new(load, &templates)?;
+            let with_kind = |name: &str| (name.to_owned(), load.is_error_topic(name));
+            Ok(Inbox {
+                matcher: Matcher { identity, has_numbers: templates.have_id() },
+                places,
+                schemas: recipe.schemas.clone(),
+                templates: templates.clone(),
+                file_ids: [
+                    (!load.key_schema_file.is_empty()).then_some(load.key_schema_id),
+                    (!load.schema_file.is_empty()).then_some(load.schema_id),
+                ],
+                topics: load.reply_topics().into_iter().map(with_kind).collect(),
+                is_own: (0..load.producers).map(|it| own.contains(&it)).collect(),
+                pending: Mutex::new(Pending::new(load, checks.digests())),
+                checks,
+            })
+        });
+        Ok(Self {
+            inbox: inbox.transpose()?,
             templates,
-            schemas,
-            identity: Identity::fresh(),
+            identity,
             producers: load.producers.into(),
-            has_successor,
-            pending: (!load.reply_topic.is_empty()).then(|| Mutex::new(Pending::new(load))),
-            lags: Mutex::default(),
-            has_idle_topics: AtomicBool::new(false),
+            has_successor: recipe.has_successor,
+            group: (!load.watch_group.is_empty() && own.contains(&0)).then(Mutex::default),
             failure: OnceLock::new(),
             clock: OnceLock::new(),
             is_over: AtomicBool::new(false),
-        }
+        })
     }
 
     pub(crate) fn templates(&self) -> &Templates {
         &self.templates
     }
 
-    /// Makes the record of `stamp`, whose reply is expected from now on. Each producer calls this
-    /// once for each of its records, in order.
+    /// Makes the record of `stamp`.
     pub(crate) fn make(&self, stamp: Stamp, record: &mut Record) -> Result<()> {
+        if let Some(cause) = self.failure.get() {
+            return Err(ClientError::invalid(cause.clone()));
+        }
         let index = stamp.sequence * self.producers + u64::from(stamp.producer);
-        self.templates.make(self.identity, index, record)?;
-        match (&self.pending, self.failure.get()) {
-            (Some(_), Some(cause)) => return Err(ClientError::invalid(cause.clone())),
-            (Some(pending), None) => lock(pending).send(stamp.producer, stamp.due),
-            (None, _) => {}
-        }
-        Ok(())
+        self.templates.make(self.identity, index, record)
     }
 
-    /// Applies `read` to the replies so far.
-    pub(crate) fn with_replies<T>(&self, read: impl FnOnce(&Replies) -> T) -> Option<T> {
-        Some(read(lock(self.pending.as_ref()?).replies()))
+    /// Expects a reply to `record` from now on. Each producer calls this once for each of its
+    /// records, in order, after it has queued the record and before it sends it.
+    pub(crate) fn expect(
+        &self,
+        (stamp, record): (Stamp, &Record),
+        destination: Destination,
+        scratch: &mut Scratch,
+    ) {
+        let Some(inbox) = &self.inbox else { return };
+        inbox.checks.digest((&self.templates, record), &mut scratch.text, &mut scratch.digests);
+        lock(&inbox.pending).send(stamp.producer, stamp.due, destination, &scratch.digests);
     }
 
-    pub(crate) fn latest_lag(&self) -> Option<Lag> {
-        lock(&self.lags).last().copied().flatten()
-    }
-
-    /// Connects the readers of the replies and the watcher of the group.
-    pub(crate) fn watch(self: &Arc<Self>, load: &Scenario, servers: &str) -> Result<Watch> {
-        let watch = Watch(self.clone());
-        if let Some((_, place)) = load.match_places()? {
-            let mut admin = security::admin(servers, &load.consumer_security().build()?)?;
-            let starts = replies::starts(&mut admin, load)?;
-            let matcher = Matcher {
-                identity: self.identity,
-                place,
-                schemas: self.schemas.clone(),
-                has_numbers: self.templates.have_id(),
-            };
-            for own in starts.chunks(starts.len().div_ceil(load.consumers.max(1) as usize).max(1)) {
-                let (load, servers) = (load.clone(), servers.to_owned());
-                let (own, matcher) = (own.to_vec(), matcher.clone());
-                let connect = move || Reader::connect(&load, &servers, &own, matcher);
-                self.spawn(connect, Self::read_replies)?;
-            }
+    pub(crate) fn latest(&self) -> Latest {
+        Latest {
+            replies: self.inbox.as_ref().map(|it| lock(&it.pending).replies.totals.clone()),
+            lag: self.group.as_ref().and_then(|it| *lock(it).lags.last()?),
         }
-        if !load.watch_group.is_empty() {
-            let (load, servers) = (load.clone(), servers.to_owned());
-            self.spawn(move || Watcher::connect(&load, &servers), Self::sample_lag)?;
-        }
-        Ok(watch)
     }
 
     /// Waits until the thread has connected. Nobody waits for its end, which a broker could delay.
@@ -202,102 +192,130 @@ impl Application {
     }
 
     fn read_replies(&self, mut reader: Reader, clock: Clock) {
-        let Some(pending) = &self.pending else { return };
-        let mut found = Vec::new();
+        let Some(inbox) = &self.inbox else { return };
         let mut second = Duration::ZERO;
         let mut busy = Duration::ZERO;
         while !self.is_over.load(Relaxed) {
-            let polled_at = clock.now();
-            if let Err(error) = reader.poll(&mut found) {
-                self.failure.get_or_init(|| format!("the replies cannot be read: {error}"));
-                return;
+            match reader.poll(inbox, clock) {
+                Ok(worked) => busy += worked,
+                Err(error) => {
+                    self.failure.get_or_init(|| format!("the replies cannot be read: {error}"));
+                    return;
+                }
             }
             let now = clock.now();
-            if !found.is_empty() {
-                busy += now.saturating_sub(clock.at(reader.readable_at()).max(polled_at));
-            }
-            let mut pending = lock(pending);
-            found.drain(..).for_each(|it| pending.receive(it, now));
+            let mut pending = lock(&inbox.pending);
             pending.expire(now);
             if now >= second + SECOND {
-                if busy > (now - second).mul_f64(SATURATED_SHARE) {
-                    pending.note_saturated_second();
-                }
+                let is_saturated = busy > (now - second).mul_f64(SATURATED_SHARE);
+                pending.replies.saturated_s += u64::from(is_saturated);
                 second = now;
                 busy = Duration::ZERO;
             }
         }
     }
 
-    /// A second in which the group cannot be asked has no sample.
     fn sample_lag(&self, mut watcher: Watcher, clock: Clock) {
+        let Some(group) = &self.group else { return };
         loop {
             let second = clock.now().as_secs();
             clock.sleep_until(Duration::from_secs(second + 1));
             if self.is_over.load(Relaxed) {
                 return;
             }
-            let lag = watcher.sample().ok();
-            self.has_idle_topics.store(watcher.has_idle_topics(), Relaxed);
-            let mut lags = lock(&self.lags);
-            lags.resize(usize::try_from(second).unwrap_or(0), None);
-            lags.push(lag);
+            let sample = watcher.sample().ok();
+            watcher.note(&mut lock(group), usize::try_from(second).unwrap_or(0), sample);
         }
     }
 
     /// Whether replies are still to be waited for. Only a successor waits beyond the timeout, for
     /// as long as late replies come.
     fn awaits_replies(&self, now: Duration, deadline: Duration) -> bool {
-        let Some(pending) = &self.pending else { return false };
-        let pending = lock(pending);
+        let Some(inbox) = &self.inbox else { return false };
+        let pending = lock(&inbox.pending);
         let is_recent = |at: Option<Duration>| at.is_some_and(|at| now < at + QUIET);
         self.failure.get().is_none()
             && (pending.open() > 0
-                || is_recent(pending.replies().last_heard) && now < deadline
+                || is_recent(pending.replies.last_heard) && now < deadline
                 || is_recent(pending.repaid_at()) && self.has_successor)
     }
 
     /// Whether the last sample of the load is missing, or a successor waits while the lag shrinks.
-    fn awaits_lag(&self, load: &Scenario, now: Duration, end: Duration) -> bool {
-        let lags = lock(&self.lags);
-        let is_sampled = lags.len() as u64 >= end.as_secs() || now > end + load.reply_timeout();
-        let after = lags.iter().enumerate().skip(usize::try_from(end.as_secs()).unwrap_or(0));
+    fn awaits_lag(&self, timeout: Duration, now: Duration, end: Duration) -> bool {
+        let Some(group) = &self.group else { return false };
+        let group = lock(group);
+        let is_sampled = group.lags.len() as u64 >= end.as_secs() || now > end + timeout;
+        let after = group.lags.iter().enumerate().skip(usize::try_from(end.as_secs()).unwrap_or(0));
         let least = after.filter_map(|(second, lag)| Some((lag.as_ref()?.records, second))).min();
         let since = least.map_or(end, |(_, second)| Duration::from_secs(second as u64));
-        let is_shrinking = least.is_none_or(|it| it.0 > 0) && now < since + load.reply_timeout();
-        !load.watch_group.is_empty() && (!is_sampled || self.has_successor && is_shrinking)
+        let is_shrinking = least.is_none_or(|it| it.0 > 0) && now < since + timeout;
+        !is_sampled || self.has_successor && is_shrinking
     }
 }
 
 /// The threads that watch the application. They end when this is dropped.
-pub(crate) struct Watch(Arc<Application>);
+pub(crate) struct Watch {
+    application: Arc<Application>,
+    timeout: Duration,
+    /// When the load has ended, and when the last of its records times out.
+    ends: Option<(Duration, Duration)>,
+}
 
 impl Watch {
-    pub(crate) fn start(&self, clock: Clock) {
-        self.0.clock.get_or_init(|| Some(clock));
+    /// Connects the readers of the replies to the producers `own`, and the watcher of the group.
+    pub(crate) fn connect(
+        (load, servers): (&Scenario, &str),
+        recipe: &Recipe,
+        own: &[u32],
+    ) -> Result<Self> {
+        let application = Arc::new(Application::new(load, recipe, own)?);
+        let watch = Self { application, timeout: load.reply_timeout(), ends: None };
+        let it = &watch.application;
+        let place = || (load.clone(), servers.to_owned());
+        if it.inbox.is_some() {
+            let (starts, counts) = replies::starts(load, servers)?;
+            for own in starts.chunks(starts.len().div_ceil(load.consumers.max(1) as usize).max(1)) {
+                let (load, servers) = place();
+                let own = own.to_vec();
+                let counts = counts.clone();
+                let connect = move || Reader::connect(&load, &servers, &own, counts);
+                it.spawn(connect, Application::read_replies)?;
+            }
+        }
+        if it.group.is_some() {
+            let (load, servers) = place();
+            it.spawn(move || Watcher::connect(&load, &servers), Application::sample_lag)?;
+        }
+        Ok(watch)
     }
 
-    /// Waits for the last replies of a load that has ended at `end`, as long as `go_on` agrees.
-    pub(crate) fn finish(
-        self,
-        load: &Scenario,
-        (clock, end): (Clock, Duration),
-        go_on: &mut dyn FnMut() -> bool,
-    ) -> Observed {
-        let it = &self.0;
-        let deadline = clock.now() + load.reply_timeout();
-        while (it.awaits_replies(clock.now(), deadline) || it.awaits_lag(load, clock.now(), end))
-            && clock.now() < deadline + load.reply_timeout() * BACKLOG_TIMEOUTS
-            && go_on()
-        {
-            thread::sleep(POLL_INTERVAL);
-        }
-        let mut lags = lock(&it.lags).clone();
-        lags.truncate(usize::try_from(end.as_secs()).unwrap_or(usize::MAX));
+    pub(crate) fn application(&self) -> &Arc<Application> {
+        &self.application
+    }
+
+    pub(crate) fn start(&self, clock: Clock) {
+        self.application.clock.get_or_init(|| Some(clock));
+    }
+
+    /// Whether replies or samples of a load that has ended at `end` are still to come.
+    pub(crate) fn is_waiting(&mut self, end: Duration) -> bool {
+        let it = &self.application;
+        let Some(Some(clock)) = it.clock.get() else { return false };
+        let now = clock.now();
+        let (_, deadline) = *self.ends.get_or_insert((end, now + self.timeout));
+        (it.awaits_replies(now, deadline) || it.awaits_lag(self.timeout, now, end))
+            && now < deadline + self.timeout * BACKLOG_TIMEOUTS
+    }
+
+    pub(crate) fn finish(self) -> Observed {
+        let it = &self.application;
+        let mut group = it.group.as_ref().map(|it| lock(it).clone()).unwrap_or_default();
+        let seconds = self.ends.and_then(|it| usize::try_from(it.0.as_secs()).ok());
+        let each = group.partitions.iter_mut().map(|it| &mut it.lags).chain([&mut group.lags]);
+        each.for_each(|it| it.truncate(seconds.unwrap_or(usize::MAX)));
         Observed {
-            replies: it.with_replies(Clone::clone),
-            lags,
-            has_idle_topics: it.has_idle_topics.load(Relaxed),
+            replies: it.inbox.as_ref().map(|it| lock(&it.pending).replies.clone()),
+            group,
             failure: it.failure.get().cloned(),
         }
     }
@@ -305,7 +323,7 @@ impl Watch {
 
 impl Drop for Watch {
     fn drop(&mut self) {
-        self.0.is_over.store(true, Relaxed);
-        self.0.clock.get_or_init(|| None);
+        self.application.is_over.store(true, Relaxed);
+        self.application.clock.get_or_init(|| None);
     }
 }

@@ -117,7 +117,7 @@ impl Share<'_> {
         for (stamp, way, batch_records) in records {
             let counts = stamp.due >= self.job.scenario.warmup();
             self.handed.note(stamp, way.handed, counts);
-            if counts && self.job.local.application.is_none() {
+            if counts && self.job.extras.recipe.is_none() {
                 self.handed.value_bytes += self.records.value(stamp).len() as u64;
             }
             if counts && !self.job.scenario.faults.is_empty() {

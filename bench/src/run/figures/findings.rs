@@ -23,17 +23,25 @@ pub(crate) fn invalid(load: &Measurement, scenario: &Scenario) -> Option<String>
     if seen.failure.is_some() || load.cut_at.is_some() {
         return seen.failure.clone();
     }
-    if !scenario.watch_group.is_empty() && seen.lags.iter().all(Option::is_none) {
+    if !scenario.watch_group.is_empty() && seen.group.lags.iter().all(Option::is_none) {
         return Some("the lag of the group could not be read in any second".to_owned());
     }
-    if seen.has_idle_topics {
+    if seen.group.has_idle_topics {
         return Some(format!(
             "group {} does not read topic {}, and its own topics got no record; check \
              --watch-group",
             scenario.watch_group, scenario.topic
         ));
     }
-    let replies = seen.replies.as_ref().filter(|it| it.last_heard.is_none())?;
+    let is_silent = seen.replies.as_ref().is_none_or(|it| it.last_heard.is_none());
+    if seen.group.is_stopped && is_silent {
+        return Some(format!(
+            "the application is not running: group {} had no member and committed nothing during \
+             the load; start the application, or check --watch-group",
+            scenario.watch_group
+        ));
+    }
+    let replies = seen.replies.as_ref().filter(|_| is_silent)?;
     let finding = match (replies.others, &replies.cause) {
         (0, _) => "the reply topic got no committed record, so check that the application runs \
                    and accepts the records that --dry-run prints"
@@ -60,7 +68,7 @@ pub(crate) fn overloaded(load: &Measurement, scenario: &Scenario) -> Option<Stri
             replies.others
         ));
     }
-    (replies.latency.count() == 0).then(|| {
+    (replies.totals.latency.count() == 0).then(|| {
         format!(
             "no record after the warm-up got a reply within {} s; check that the application \
              still runs, or raise --reply-timeout",
@@ -74,14 +82,14 @@ pub(crate) fn notices(load: &Measurement, scenario: &Scenario) -> Vec<String> {
     let Some(seen) = &load.application else { return Vec::new() };
     let mut notices = Vec::new();
     if let Some(replies) = seen.replies.as_ref().filter(|it| it.last_heard.is_some()) {
-        if replies.late > 0 {
+        if replies.totals.late > 0 {
             notices.push(format!(
                 "replies came after the --reply-timeout of {} s, so the percentiles leave out \
                  the slowest records",
                 scenario.reply_timeout_s
             ));
         }
-        let cause = replies.cause.as_ref().filter(|_| replies.unanswered > 0);
+        let cause = replies.cause.as_ref().filter(|_| replies.totals.unanswered > 0);
         notices.extend(cause.map(|it| format!("a reply could not be matched, because {it}")));
     }
     if seen.starts_behind(&(scenario.warmup_s..load.end(scenario).as_secs()))
@@ -93,9 +101,9 @@ pub(crate) fn notices(load: &Measurement, scenario: &Scenario) -> Vec<String> {
                 .to_owned(),
         );
     }
-    let commits = || seen.lags.iter().flatten().map(|it| it.committed);
-    let is_behind = seen.lags.iter().flatten().last().is_some_and(|it| it.records > 0);
-    if is_behind && commits().count() > 1 && commits().min() == commits().max() {
+    let samples = || seen.group.lags.iter().flatten();
+    let is_behind = seen.group.lags.iter().flatten().last().is_some_and(|it| it.records > 0);
+    if is_behind && samples().count() > 1 && !samples().any(|it| it.has_committed) {
         notices.push(format!(
             "group {} committed nothing during the load; check that the application runs, and \
              that the load outlasts its commit interval",
@@ -110,7 +118,7 @@ pub(crate) fn notices(load: &Measurement, scenario: &Scenario) -> Vec<String> {
             LATE_AFTER.as_millis()
         ));
     }
-    let mut lags = seen.lags.iter().flatten().filter(|it| it.records > 0).peekable();
+    let mut lags = seen.group.lags.iter().flatten().filter(|it| it.records > 0).peekable();
     if lags.peek().is_some() && lags.all(|it| it.seconds.is_none()) {
         notices
             .push("the lag in seconds is unknown, because no waiting record was read".to_owned());

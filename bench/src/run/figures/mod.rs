@@ -5,6 +5,7 @@ pub(super) mod capacity;
 mod events;
 mod faults;
 pub(super) mod findings;
+mod keeping_up;
 pub(super) mod note;
 pub(super) mod summary;
 pub(super) mod verdict;

@@ -9,8 +9,12 @@ use millrace_client::error::Result;
 use serde::{Deserialize, Serialize};
 
 use self::layout::TopicPart;
-use super::{application::Application, live::LiveFigures};
+use super::{
+    application::{Recipe, Watch},
+    live::LiveFigures,
+};
 use crate::{
+    partition_counts::PartitionCounts,
     payload::{Stamp, new_run},
     recording::Partition,
     records::Records,
@@ -34,15 +38,16 @@ pub(crate) struct Job {
     pub(crate) run: u32,
     /// Whether the consumers keep their latencies where a checkpoint finds them.
     pub(crate) is_live: bool,
-    /// What no worker gets.
-    #[serde(skip)]
-    pub(crate) local: LocalParts,
+    pub(crate) extras: Extras,
 }
 
-/// The parts of a load that exist only in the process that leads it.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct LocalParts {
-    pub(crate) application: Option<Arc<Application>>,
+/// What the runner adds to some loads.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Extras {
+    /// For a load with records of its own.
+    pub(crate) recipe: Option<Recipe>,
+    /// No worker gets these.
+    #[serde(skip)]
     pub(crate) live: Option<Arc<LiveFigures>>,
 }
 
@@ -72,7 +77,7 @@ impl Job {
             topics,
             run: new_run(),
             is_live: false,
-            local: LocalParts::default(),
+            extras: Extras::default(),
         })
     }
 
@@ -120,6 +125,28 @@ impl Job {
     /// The numbers of a client set's producers.
     pub(crate) fn producers(&self, place: SetPosition) -> impl Iterator<Item = u32> {
         (0..self.scenario.producers).filter(move |number| place.has(*number as usize))
+    }
+
+    /// Starts to watch the application for a client set, if that sends records of the user's own.
+    pub(crate) fn watch_application(&self, place: SetPosition) -> Result<Option<Watch>> {
+        let own = Vec::from_iter(self.producers(place));
+        let recipe = self.extras.recipe.as_ref().filter(|_| !own.is_empty());
+        recipe.map(|it| Watch::connect((&self.scenario, &self.servers), it, &own)).transpose()
+    }
+
+    /// Starts to count the partitions for a client set's native consumers without a group. Nobody
+    /// adds any to a temporary topic.
+    pub(crate) fn watch_partitions(
+        &self,
+        place: SetPosition,
+    ) -> Result<Option<Arc<PartitionCounts>>> {
+        let load = &self.scenario;
+        let is_manual = load.driver == Driver::Native && !load.joins_groups() && !load.is_queue();
+        if !is_manual || load.topic.is_empty() || self.consumers(place).next().is_none() {
+            return Ok(None);
+        }
+        let topics = self.topics.iter().map(|it| (it.name.clone(), it.starts.len())).collect();
+        PartitionCounts::watch(&self.servers, load.consumer_security().build()?, topics).map(Some)
     }
 
     /// Says how many of `count` workers get no client, if any.

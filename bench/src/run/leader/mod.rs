@@ -20,6 +20,7 @@ use serde::de::{DeserializeOwned, IgnoredAny};
 use self::service::{Order, Outcome, Step};
 use super::{
     clients::client_set::Checkpoint,
+    job::Extras,
     measure::{delete_topics, watch::Told, with_leftover},
     measurement::Measurement,
     remote::{
@@ -83,6 +84,7 @@ impl Leader {
         &mut self,
         (scenario, samples): (&Scenario, &[Vec<u8>]),
         (target, may_be_small): (&Target, bool),
+        extras: Extras,
         told: Told<'_>,
     ) -> Result<Measurement> {
         self.workers.iter().try_for_each(|host| copy_driver(scenario, host))?;
@@ -90,6 +92,7 @@ impl Leader {
         self.call::<()>(LeadRequest::Start(Box::new(Order {
             scenario: self.with_copied_trace(without_credentials(scenario))?,
             samples: samples.to_vec(),
+            extras,
             target: target.describe(self.servers(&target.servers)),
             may_be_small,
             prefix: prefix.clone(),

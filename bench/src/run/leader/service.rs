@@ -8,10 +8,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use millrace_client::{
-    error::{ClientError, Result},
-    security::SecuritySettings,
-};
+use millrace_client::error::{ClientError, Result};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
@@ -22,12 +19,16 @@ use crate::{
     result::WorkerClock,
     run::{
         clients::client_set::ClientSet,
+        job::Extras,
         measure::{
             self,
             cluster::{self, ClusterCheck},
         },
         measurement::Measurement,
-        remote::{Remote, request::with_credentials},
+        remote::{
+            Remote,
+            request::{Credentials, with_credentials},
+        },
     },
     scenario::Scenario,
     target::{Target, TargetPlace},
@@ -62,6 +63,7 @@ pub(in crate::run) enum LeadRequest {
 pub(in crate::run) struct Order {
     pub(crate) scenario: Scenario,
     pub(crate) samples: Vec<Vec<u8>>,
+    pub(crate) extras: Extras,
     pub(crate) target: TargetPlace,
     pub(crate) may_be_small: bool,
     /// How the names of its temporary topics start.
@@ -88,7 +90,7 @@ pub(super) struct Outcome {
 
 /// What a worker needs to lead.
 pub(in crate::run) struct LeaderService {
-    security: SecuritySettings,
+    credentials: Credentials,
     /// The brokers' hosts, and then those of the clients.
     hosts: Mutex<Vec<Arc<Host>>>,
     cleaner: Arc<Mutex<Cleaner>>,
@@ -108,9 +110,9 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 }
 
 impl LeaderService {
-    pub(crate) fn new(security: SecuritySettings) -> Self {
+    pub(crate) fn new(credentials: Credentials) -> Self {
         let (hosts, cleaner, progress, load) = Default::default();
-        Self { security, hosts, cleaner, progress, load }
+        Self { credentials, hosts, cleaner, progress, load }
     }
 
     pub(crate) fn link(&self, invitations: &[(String, Invitation)]) -> Result<()> {
@@ -123,7 +125,7 @@ impl LeaderService {
     }
 
     pub(crate) fn handle(&self, request: LeadRequest) -> Result<Value> {
-        let secured = |load: &Scenario| with_credentials(load, &self.security);
+        let secured = |load: &Scenario| with_credentials(load, &self.credentials);
         Ok(match request {
             LeadRequest::Facts => json!(host::facts()),
             LeadRequest::Check(check) => json!(check.with_loads(secured)?.run()?),
@@ -178,7 +180,7 @@ fn lead(
     cleaner: &mut Cleaner,
     progress: &Mutex<Progress>,
 ) -> Outcome {
-    let Order { scenario, samples, target, may_be_small, prefix, workers } = order;
+    let Order { scenario, samples, extras, target, may_be_small, prefix, workers } = order;
     cleaner.use_next(prefix);
     let (brokers, workers) = hosts.split_at(hosts.len().saturating_sub(workers));
     let remote = |host: &Arc<Host>| Box::new(Remote::new(host.clone(), None)) as Box<dyn ClientSet>;
@@ -186,7 +188,7 @@ fn lead(
     let load = measure::measure(
         (&scenario, &samples),
         (&Target::from_place(target, brokers), may_be_small),
-        Default::default(),
+        extras,
         cleaner,
         &mut client_sets,
         &mut |at, records_per_s| {

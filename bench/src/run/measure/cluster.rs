@@ -39,7 +39,7 @@ impl ClusterCheck {
         let has_groups = loads.iter().any(|it| it.joins_groups() || it.is_queue());
         let mut applications = BTreeSet::new();
         for load in &loads {
-            if applications.insert((&load.topic, &load.reply_topic, &load.watch_group)) {
+            if applications.insert((&load.topic, load.reply_topics(), &load.watch_group)) {
                 addresses.iter().try_for_each(|servers| application::check(load, servers))?;
             }
         }

@@ -21,7 +21,7 @@ use self::watch::{
     DRAIN_LIMIT, POLL_INTERVAL, Sampler, Told, note_live, status, watch, watch_with_events,
 };
 use super::{
-    application::{self, Watch},
+    application,
     clients::{
         client_set::{ClientSet, Status},
         consumers::Read,
@@ -29,7 +29,7 @@ use super::{
     clock::Clock,
     events::{self, Schedule},
     host_watch::HostWatch,
-    job::{Job, LocalParts, SetPosition, groups, layout::TopicPart},
+    job::{Extras, Job, SetPosition, groups, layout::TopicPart},
     measurement::Measurement,
     observe::{backlog::BacklogRead, read_back::BatchSample},
 };
@@ -63,7 +63,7 @@ const REPLICATION_TIMEOUT: Duration = Duration::from_secs(45);
 pub(crate) fn measure(
     (scenario, samples): (&Scenario, &[Vec<u8>]),
     (target, may_be_small): (&Target, bool),
-    local: LocalParts,
+    extras: Extras,
     cleaner: &mut Cleaner,
     client_sets: &mut [Box<dyn ClientSet>],
     told: Told<'_>,
@@ -72,7 +72,7 @@ pub(crate) fn measure(
         may_be_small.then(|| events::fit_replicas(scenario, &target.servers)).transpose()?;
     let scenario = fitted.as_ref().unwrap_or(scenario);
     let mut load =
-        measure_on_topics((scenario, samples), local, target, cleaner, client_sets, told)?;
+        measure_on_topics((scenario, samples), extras, target, cleaner, client_sets, told)?;
     clock_error::withhold_if_swamped(&mut load, client_sets.iter().map(|it| it.clock_error()));
     Ok(load)
 }
@@ -80,7 +80,7 @@ pub(crate) fn measure(
 /// Creates the topics, runs the load and deletes them.
 fn measure_on_topics(
     (scenario, samples): (&Scenario, &[Vec<u8>]),
-    local: LocalParts,
+    extras: Extras,
     target: &Target,
     cleaner: &mut Cleaner,
     client_sets: &mut [Box<dyn ClientSet>],
@@ -105,7 +105,12 @@ fn measure_on_topics(
     let job = prepared
         .and_then(|()| starts(&mut admin, &topics))
         .and_then(|starts| Job::new(scenario, &target.servers, starts))
-        .map(|job| Job { samples: samples.to_vec(), is_live: local.live.is_some(), local, ..job });
+        .map(|job| Job {
+            samples: samples.to_vec(),
+            is_live: extras.live.is_some(),
+            extras,
+            ..job
+        });
     let mut measured = job.as_ref().map_err(Clone::clone).and_then(|job| {
         guard(with_groups(groups::names(job).collect()));
         groups::create(&mut admin, job)?;
@@ -265,12 +270,6 @@ pub(crate) fn load(
     if job.joins_first() {
         await_members(job, client_sets, told)?;
     }
-    let application = job
-        .local
-        .application
-        .as_ref()
-        .map(|it| it.watch(&job.scenario, &job.servers))
-        .transpose()?;
     let mut others: Vec<_> = client_sets.iter().filter_map(|it| it.host()).collect();
     let hosts = target.map(|it| HostWatch::new(job, it, others.clone()));
     let mut hosts = hosts.transpose()?.unwrap_or_default();
@@ -283,7 +282,6 @@ pub(crate) fn load(
     let lead: Duration = client_sets.iter().map(|it| LEAD + it.round_trip() * 2).sum();
     let clock = Clock::new(Instant::now() + lead);
     (seen.started, seen.clock) = (Some(SystemTime::now() + lead), Some(clock));
-    application.iter().for_each(|it| it.start(clock));
     client_sets.iter_mut().try_for_each(|client_set| client_set.start(clock.start()))?;
     let scraper = target.and_then(|it| it.prometheus.clone()).map(|it| it.watch(clock.start()));
     if let Some(target) = target {
@@ -302,8 +300,8 @@ pub(crate) fn load(
     seen.metrics = scraper.map(|it| it.finish()).unwrap_or_default();
     let (before, began) = (hosts.backlog_counters(status(client_sets)?.usage), clock.now());
     await_readers(job, client_sets, &mut seen, told)?;
-    if let Some(watch) = application {
-        await_application(job, client_sets, (watch, clock), &mut seen, told)?;
+    if job.scenario.has_application() {
+        await_application(job, client_sets, clock, &mut seen, told)?;
     }
     if job.scenario.has_backlog() && !seen.is_unchecked {
         let after = hosts.backlog_counters(status(client_sets)?.usage);
@@ -344,6 +342,9 @@ fn gather(
         let results = client_set.finish()?;
         seen.handed.add(results.handed);
         seen.acks.add(results.acks);
+        if let Some(observed) = results.application {
+            seen.application.get_or_insert_default().add(observed);
+        }
         for (subscription, read) in results.read {
             if let Some(all) = seen.read.get_mut(subscription) {
                 all.add(read);
@@ -359,7 +360,7 @@ fn gather(
 fn await_application(
     job: &Job,
     client_sets: &mut [Box<dyn ClientSet>],
-    (watch, clock): (Watch, Clock),
+    clock: Clock,
     seen: &mut Measurement,
     told: Told<'_>,
 ) -> Result<()> {
@@ -367,20 +368,24 @@ fn await_application(
     let status = status(client_sets)?;
     let mut deadline = None;
     let mut second = clock.now().as_secs();
-    let observed = watch.finish(&job.scenario, (clock, end), &mut || {
+    loop {
+        // All are asked, because each learns the end from that.
+        let waits = client_sets.iter_mut().map(|it| it.awaits_application(end));
+        if !waits.collect::<Result<Vec<_>>>()?.contains(&true) {
+            return Ok(());
+        }
         if clock.now().as_secs() > second {
             second = clock.now().as_secs();
             note_live(job, client_sets, &status, 0);
         }
-        let goes_on = told(job.scenario.end(), 0)
-            || Instant::now() < *deadline.get_or_insert_with(|| Instant::now() + DRAIN_LIMIT);
-        if !goes_on {
+        if !told(job.scenario.end(), 0)
+            && Instant::now() >= *deadline.get_or_insert_with(|| Instant::now() + DRAIN_LIMIT)
+        {
             seen.cut_at.get_or_insert(end);
+            return Ok(());
         }
-        goes_on
-    });
-    seen.application = Some(observed);
-    Ok(())
+        thread::sleep(POLL_INTERVAL);
+    }
 }
 
 /// The rate that got through, if the load is to be given up. Consumers that have got nothing since

@@ -41,7 +41,11 @@ fn search(job: &Job, subscriptions: &mut [Read], told: Told<'_>) -> Result<()> {
     let records = Cache::default().records(scenario, &job.samples)?;
     for topic in &job.topics {
         let name = Arc::from(topic.name.as_str());
-        for &(partition, start) in &topic.starts {
+        // A partition that was added during the load has only newer records.
+        let described = admin.metadata(Some(&[&topic.name]))?.topics.remove(&topic.name);
+        let all = described.into_iter().flat_map(|it| it.partitions).map(|it| (it.partition, 0));
+        let added = all.filter(|it| topic.starts.iter().all(|old| old.0 != it.0));
+        for (partition, start) in topic.starts.iter().copied().chain(added) {
             let mut offset = |spec| -> Result<i64> {
                 let found = topic::offsets(&mut admin, &name, &[partition], spec)?;
                 Ok(found.first().map_or(start, |it| it.1))

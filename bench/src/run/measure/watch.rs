@@ -13,6 +13,7 @@ use crate::{
     hosts::interrupted,
     latency::Distribution,
     run::{
+        application::Latest,
         clients::client_set::{ClientSet, Status},
         clock::{Clock, timer::Timer},
         events::{Occurrence, Schedule},
@@ -140,13 +141,15 @@ pub(crate) fn status(client_sets: &mut [Box<dyn ClientSet>]) -> Result<Status> {
 
 /// Updates the live figures, if there are any, after a second with `rate` acknowledgements.
 pub(super) fn note_live(job: &Job, clients: &[Box<dyn ClientSet>], status: &Status, rate: u64) {
-    let Some(live) = &job.local.live else { return };
+    let Some(live) = &job.extras.live else { return };
     let [mut ack, mut end_to_end] = [Distribution::new(), Distribution::new()];
+    let mut application = Latest::default();
     for checkpoint in clients.iter().filter_map(|it| it.latest_checkpoint()) {
         ack.add(checkpoint.ack_latency());
         end_to_end.add(checkpoint.end_to_end_latency());
+        application.add(checkpoint.application());
     }
     let delivered = (job.subscriptions() > 0).then_some(status.delivered);
-    let (acknowledged, application) = (status.acknowledged, job.local.application.as_deref());
+    let acknowledged = status.acknowledged;
     live.note(Snapshot { rate, acknowledged, delivered, ack, end_to_end, application });
 }

@@ -161,6 +161,10 @@ impl ClientSet for Remote {
         Ok(self.status.clone())
     }
 
+    fn awaits_application(&mut self, end: Duration) -> Result<bool> {
+        Ok(self.call_if_alive(Request::AwaitsApplication(end))? == Some(true))
+    }
+
     fn finish(&mut self) -> Result<ClientResults> {
         let Some(results) = self.call_if_alive(Request::Finish)? else {
             return Ok(std::mem::take(&mut self.checkpoint).into_results());

@@ -31,6 +31,8 @@ pub(crate) enum Request {
     Read,
     ReplaceConsumer(usize, Replacement),
     Stop,
+    /// The load has ended at this time.
+    AwaitsApplication(Duration),
     Status,
     Checkpoint,
     Finish,
@@ -59,28 +61,52 @@ impl Request {
     }
 }
 
-/// The security protocol of a load that has TLS or SASL.
-fn protocol_of(load: &Scenario) -> Option<String> {
-    let both = [load.producer_security(), load.consumer_security()];
-    both.iter().find(|it| it.is_secured())?.get(PROTOCOL).map(str::to_owned)
+/// The TLS and SASL settings that a worker was started with.
+#[derive(Clone, Debug, Default)]
+pub struct Credentials {
+    /// For the cluster of a load.
+    pub cluster: SecuritySettings,
+    /// For the replies, if they are on another cluster.
+    pub replies: SecuritySettings,
+}
+
+/// The security protocol of the first of `all` that has TLS or SASL, and no other setting.
+fn protocol_of(all: &[SecuritySettings]) -> SecuritySettings {
+    let mut settings = SecuritySettings::default();
+    if let Some(protocol) = all.iter().find(|it| it.is_secured()).and_then(|it| it.get(PROTOCOL)) {
+        settings.set_if_known(PROTOCOL, protocol);
+    }
+    settings
 }
 
 pub(crate) fn without_credentials(load: &Scenario) -> Scenario {
-    let mut settings = SecuritySettings::default();
-    if let Some(protocol) = protocol_of(load) {
-        settings.set_if_known(PROTOCOL, &protocol);
-    }
-    load.with_security(&settings)
+    let mut sent =
+        load.with_security(&protocol_of(&[load.producer_security(), load.consumer_security()]));
+    sent.set_reply_security(&protocol_of(&[load.reply_security()]));
+    sent
 }
 
-/// `load` with a worker's `own` credentials, if it has TLS or SASL.
-pub(crate) fn with_credentials(load: &Scenario, own: &SecuritySettings) -> Result<Scenario> {
-    let Some(protocol) = protocol_of(load) else { return Ok(load.clone()) };
-    if !own.get(PROTOCOL).is_some_and(|it| it.eq_ignore_ascii_case(&protocol)) {
+/// Whether any of the `wanted` settings has TLS or SASL. Fails if the worker's `own`, which come
+/// from the file of `flag`, have another protocol.
+fn needs(wanted: &[SecuritySettings], own: &SecuritySettings, flag: &str) -> Result<bool> {
+    let wanted = protocol_of(wanted);
+    let Some(protocol) = wanted.get(PROTOCOL) else { return Ok(false) };
+    if !own.get(PROTOCOL).is_some_and(|it| it.eq_ignore_ascii_case(protocol)) {
         return Err(ClientError::invalid(format!(
-            "credentials are not sent to workers; start this worker with a --command-config file \
-             that has {PROTOCOL}={protocol}"
+            "credentials are not sent to workers; start this worker with a {flag} file that has \
+             {PROTOCOL}={protocol}"
         )));
     }
-    Ok(load.with_security(own))
+    Ok(true)
+}
+
+/// `load` with a worker's `own` credentials for each cluster that has TLS or SASL.
+pub(crate) fn with_credentials(load: &Scenario, own: &Credentials) -> Result<Scenario> {
+    let wanted = [load.producer_security(), load.consumer_security()];
+    let is_secured = needs(&wanted, &own.cluster, "--command-config")?;
+    let mut secured = if is_secured { load.with_security(&own.cluster) } else { load.clone() };
+    if needs(&[load.reply_security()], &own.replies, "--reply-command-config")? {
+        secured.set_reply_security(&own.replies);
+    }
+    Ok(secured)
 }

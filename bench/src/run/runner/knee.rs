@@ -131,6 +131,10 @@ pub fn check_search(scenario: &Scenario, goal: Goal) -> Result<()> {
             !scenario.is_untimed() || !scenario.reply_topic.is_empty(),
             "with acks=0 the limit applies end to end, which needs a consumer; add --consumers 1",
         ),
+        (
+            !scenario.checks_replies(),
+            "a knee search does not judge errors; use `millrace bench run --mode sustainable`",
+        ),
         (goal.searches > 0, "--searches must be at least 1"),
         (
             scenario.rate >= least_rate(scenario, goal),

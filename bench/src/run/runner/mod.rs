@@ -19,12 +19,12 @@ use std::{
 use millrace_client::error::Result;
 
 use super::{
-    application::Application,
+    application::Recipe,
     campaign::{Campaign, conditions},
     clients::client_set::{ClientSet, Local},
     floor::FloorWriter,
     host_watch,
-    job::LocalParts,
+    job::Extras,
     leader::{LeadRequest, Leader},
     live::LiveFigures,
     measure::{self, cluster},
@@ -269,7 +269,7 @@ impl<'r> Runner<'r> {
         target: &Target,
         go_on: &dyn Fn() -> bool,
     ) -> Result<Option<bool>> {
-        let scenario = Box::new(scenario.with_security(&Default::default()));
+        let scenario = Box::new(request::without_credentials(scenario));
         let here = self.disks.wait(&scenario, go_on)?;
         let request = Request::AwaitIdleDisks(self.disks.clone(), scenario);
         let others = Host::call_all(target.hosts(), &Message::<_>::Load(request), go_on);
@@ -287,28 +287,27 @@ impl<'r> Runner<'r> {
         let waits = !scenario.needs_existing_topics();
         let disk_was_idle = waits.then(|| self.await_idle_disks(scenario, target, &go_on));
         let disk_was_idle = disk_was_idle.transpose()?.flatten();
-        let local = self.local_parts(scenario, &target.name)?;
+        let extras = self.extras(scenario, &target.name)?;
         let samples = self.samples.values(scenario, "")?;
         // A started cluster that lacks a node is broken, not small.
         let may_be_small = self.has_activities && !target.nodes().is_ok_and(|it| it.count() > 1);
         let (load, place) = ((scenario, samples), (target, may_be_small));
         let Self { leader, cleaner, client_sets, .. } = self;
         let load = match leader {
-            Some(leader) => leader.measure(load, place, &mut told),
-            None => measure::measure(load, place, local, cleaner, client_sets, &mut told),
+            Some(leader) => leader.measure(load, place, extras, &mut told),
+            None => measure::measure(load, place, extras, cleaner, client_sets, &mut told),
         }?;
         self.disks.note(scenario, load.deleted.clone());
         self.cut_at = load.cut_at;
         Ok(Measurement { disk_was_idle, ..load })
     }
 
-    fn local_parts(&mut self, scenario: &Scenario, target: &str) -> Result<LocalParts> {
+    fn extras(&mut self, scenario: &Scenario, target: &str) -> Result<Extras> {
         self.live.iter().for_each(|it| it.begin(target));
         let has_successor = self.planned != Some(Duration::ZERO);
-        let application = self.samples.templates(scenario)?.map(|templates| {
-            Arc::new(Application::new(scenario, templates, self.samples.schemas(), has_successor))
-        });
-        Ok(LocalParts { application, live: self.live.clone() })
+        let templates = self.samples.templates(scenario)?;
+        let recipe = templates.map(|it| Recipe::new(it, self.samples.schemas(), has_successor));
+        Ok(Extras { recipe, live: self.live.clone() })
     }
 
     fn measure_floor(&mut self, scenario: &Scenario) -> Result<()> {

@@ -3,6 +3,7 @@
 //! A figure that was not measured misses its limit, so that a gate never passes for lack of data.
 
 mod event;
+mod keeps_up;
 
 use millrace_base::text::escape_controls;
 use millrace_client::error::{ClientError, Result};
@@ -19,7 +20,10 @@ use crate::{
 
 const FIGURES: &str = "expected a percentile such as p95 or p99.9, mean or max, which may follow \
     end-to-end., reply. or commit., or else rate, lost, duplicated, reordered, failed, gap, \
-    unanswered, repeated or lag, or the figure of an event, such as bulk-load.p99";
+    unanswered, repeated, errors, lag or keeps-up, or the figure of an event, such as \
+    bulk-load.p99";
+
+const ERRORS: &str = "errors";
 
 const NO_CONSUMER: &str = "no consumer reads during this load; add --consumers 1";
 
@@ -84,6 +88,7 @@ enum Figure {
     },
     LagRecords,
     LagTime,
+    KeepsUp,
 }
 
 impl Figure {
@@ -118,6 +123,7 @@ fn figure(name: &str) -> Option<Figure> {
         ("lag", _) => Figure::LagRecords,
         ("unanswered", _) => Figure::Replies { of: |it| it.unanswered_records, is_share: false },
         ("repeated", _) => Figure::Replies { of: |it| it.repeated_replies, is_share: false },
+        (ERRORS, _) => Figure::Replies { of: |it| it.error_records, is_share: false },
         (_, Some(("reply", rest))) => Figure::Reply(statistic(rest)?),
         (_, Some(("end-to-end" | "e2e", rest))) => Figure::EndToEnd(statistic(rest)?),
         (_, Some(("commit", rest))) => Figure::Commit(statistic(rest)?),
@@ -142,6 +148,15 @@ fn refusal(text: &str, cause: &str) -> ClientError {
 impl<'t> Limit<'t> {
     pub(crate) fn parse(text: &'t str) -> Result<Self> {
         let is_sign = |letter| matches!(letter, '<' | '>' | '=');
+        if keeps_up::is_named(text.split(is_sign).next().unwrap_or_default()) {
+            let limit =
+                Self { text, name: text, figure: Figure::KeepsUp, bound: 0.0, is_strict: false };
+            return if text.contains(is_sign) {
+                Err(refusal(text, "it takes no value"))
+            } else {
+                Ok(limit)
+            };
+        }
         let at = text
             .find(is_sign)
             .ok_or_else(|| refusal(text, "expected a figure and a value, such as p99=20ms"))?;
@@ -192,12 +207,29 @@ impl<'t> Limit<'t> {
         Ok(Self { text, name, figure, bound, is_strict: sign == signs[2] })
     }
 
+    /// Those of `scenario`. If it checks its replies, it allows no error unless a limit does.
+    pub(crate) fn all(scenario: &'t Scenario) -> Vec<Self> {
+        let mut all = Vec::from_iter(scenario.limit.iter().filter_map(|it| Self::parse(it).ok()));
+        if scenario.checks_replies() && !all.iter().any(Self::is_on_errors) {
+            all.extend(Self::parse("errors=0"));
+        }
+        all
+    }
+
+    fn is_on_errors(&self) -> bool {
+        self.name.eq_ignore_ascii_case(ERRORS)
+    }
+
     /// Fails if `scenario` does not measure the figure.
     pub(crate) fn check_against(&self, scenario: &Scenario) -> Result<()> {
         let cause = match self.figure {
             Figure::Reply(_) | Figure::Replies { .. } if scenario.reply_topic.is_empty() => {
                 "this load has no replies; add --reply-topic"
             }
+            Figure::Replies { .. } if self.is_on_errors() && !scenario.checks_replies() => {
+                "no reply of this load can be an error; add --expect or --error-topic"
+            }
+            Figure::KeepsUp if let Some(cause) = keeps_up::obstacle(scenario) => cause,
             Figure::Ack(_)
                 if !scenario.reply_topic.is_empty()
                     && !self.name.to_ascii_lowercase().starts_with("ack.") =>
@@ -283,6 +315,7 @@ impl<'t> Limit<'t> {
             }
             Figure::LagRecords => (target.lag_max_records.map(|it| it as f64), units::whole),
             Figure::LagTime => (target.lag_max_s.map(|it| it * 1e6), units::duration),
+            Figure::KeepsUp => return keeps_up::judge(self.text, target),
             Figure::Gap => (GAP.of(target), GAP.format()),
         };
         let event = if let Figure::Event(event) = self.figure { Some(event) } else { None };

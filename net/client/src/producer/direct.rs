@@ -46,6 +46,8 @@ pub struct DirectProducer<T> {
     topics: Vec<Arc<str>>,
     /// The index of the topic that gets the next record.
     next_topic: usize,
+    /// The queue of the record that was offered last.
+    last_slot: Option<usize>,
     state: State<T>,
     links: Links,
     poller: Poller,
@@ -156,6 +158,7 @@ impl<T> DirectProducer<T> {
             config,
             topics: topics.iter().copied().map(Arc::from).collect(),
             next_topic: 0,
+            last_slot: None,
             state,
             links,
             poller: Poller::default(),
@@ -222,12 +225,20 @@ impl<T> DirectProducer<T> {
         }
         let record = place.stamped(self.timestamp.0);
         let slot = slot_of(&mut self.state, now, &place, record.timestamp_ms)?;
+        self.last_slot = Some(slot);
         let is_queued =
             self.state.queues.add(now, slot, &record, &mut Some(ticket))? != Added::Full;
         if is_queued {
             self.next_topic = (self.next_topic + 1) % self.topics.len();
         }
         Ok(is_queued)
+    }
+
+    /// Returns the partition of the record that was offered last, or -1 before the first.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn last_partition(&self) -> i32 {
+        self.last_slot.map_or(-1, |slot| self.state.queues.place(slot).1)
     }
 
     /// Whether every record has a result.

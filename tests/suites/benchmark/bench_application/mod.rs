@@ -1,5 +1,8 @@
 //! `millrace bench` through the user's own application: replies, lag, templates and schemas.
 
+mod elsewhere;
+mod errors;
+mod partitions;
 mod real_applications;
 mod records;
 mod replies;

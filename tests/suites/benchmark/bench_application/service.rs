@@ -51,7 +51,10 @@ impl Service {
             while !must_stop.load(Relaxed) {
                 if let Some(Ok(record)) = consumer.poll(Duration::from_millis(1)) {
                     let replies = answer(numbers.next().unwrap_or(0), record.detach());
-                    waiting.extend(replies.into_iter().map(|it| (Instant::now() + it.0, it.1)));
+                    for (delay, reply) in replies {
+                        let due = Instant::now() + delay;
+                        waiting.insert(waiting.partition_point(|it| it.0 <= due), (due, reply));
+                    }
                 }
                 while let Some((_, reply)) = waiting.pop_front_if(|it| it.0 <= Instant::now()) {
                     send(&producer, &reply);
@@ -65,7 +68,8 @@ impl Service {
 }
 
 pub(super) fn send(producer: &BaseProducer, reply: &OwnedMessage) {
-    let mut record = BaseRecord::<[u8], [u8]>::to("confirmations");
+    let topic = if reply.topic() == "orders" { "confirmations" } else { reply.topic() };
+    let mut record = BaseRecord::<[u8], [u8]>::to(topic);
     record.key = reply.key();
     record.payload = reply.payload();
     record.headers = reply.headers().cloned();

@@ -23,11 +23,16 @@ fn the_lag_of_a_stopped_group_is_charted_and_judged_and_the_group_stays_as_it_is
     let before = offsets();
     let limits = "--limit=lag=300 --limit=lag=0 --limit=lag=600s";
     let line = "run --watch-group=idle --rate=100 --warmup=0 --reply-timeout=120";
-    let target = shop.measure(&format!("{line} --duration=3 {limits}"), &[]);
+    let measure = || {
+        let output = shop.attempt(&format!("{line} --duration=3 {limits}"), &[]);
+        assert_eq!(output.status.code(), Some(3), "{output:?}");
+        shop.result()
+    };
+    let target = measure();
     assert!(target.lag_max_records.is_some_and(|it| it <= 300), "{:?}", target.lag_max_records);
     assert!(target.limits[0].holds);
     // The second load meets the whole backlog of the first, however slow the host is.
-    let target = shop.measure(&format!("{line} --duration=3 {limits}"), &[]);
+    let target = measure();
     assert!(target.lag_max_records.is_some_and(|it| (300..=600).contains(&it)));
     assert!(!target.limits[1].holds);
     assert!(target.lag_max_s.is_none_or(|it| it > 3.0), "{:?}", target.lag_max_s);
@@ -42,6 +47,22 @@ fn the_lag_of_a_stopped_group_is_charted_and_judged_and_the_group_stays_as_it_is
         output.status.code() == Some(3) && said.contains("does not read topic orders"),
         "{said}"
     );
+}
+
+#[test]
+fn the_first_sentence_says_that_the_application_is_not_running() {
+    let (_broker, _, shop) = start();
+    shop.done("groups reset-offsets --group idle --topic orders --to-latest --execute");
+    for (flags, cause) in [
+        ("--watch-group=idle --reply-timeout=120", "the application is not running"),
+        ("--reply-topic=confirmations --reply-timeout=1", "check that the application runs"),
+    ] {
+        let output = shop.attempt(&format!("run --rate=20 --warmup=0 --duration=1 {flags}"), &[]);
+        let printed = String::from_utf8_lossy(&output.stdout);
+        let first = printed.lines().next().unwrap_or_default();
+        assert!(output.status.code() == Some(3) && first.contains(cause), "{output:?}");
+        assert!(!printed.contains("keeps up") && !printed.contains("falls behind"), "{printed}");
+    }
 }
 
 #[test]
@@ -90,7 +111,14 @@ fn a_mistake_is_named_before_anything_is_sent() {
         (&[replies, "--key-template={{seq}}"], "put {{uuid}} or {{id}}"),
         (&[replies, "--keys=5"], "remove --keys"),
         (&[replies, "--driver=java"], "--driver"),
-        (&[replies, "--workers=127.0.0.1:1"], "workers"),
+        (&[replies, "--error-topic=typo"], "--error-topic: topic typo does not exist"),
+        (&[replies, "--expect=status=OK"], "expected PLACE=TEXT"),
+        (&[replies, "--expect=field:total>5"], "expected PLACE=TEXT"),
+        (&[replies, "--expect=value~("], "regular expression is invalid"),
+        (&[replies, "--expect=key={{request field:typo}}"], "no template gives"),
+        (&["--expect=key"], "need --reply-topic"),
+        (&[replies, "--limit=errors=1%"], "add --expect or --error-topic"),
+        (&[replies, "--limit=keeps-up", "--duration=2"], "must last"),
         (&[replies, "--limit=lost=0"], "not read back"),
         (&[replies, "--limit=p99=1s"], "put reply. in front"),
         (&["--value-template=templates/order"], "templates/order"),

@@ -7,6 +7,8 @@ eventually prints orders millrace groups describe --group shop
 valid_or_late="\$s/\$/ || [ \$? = 3 ]/"
 run '--duration 10' "s/--duration 10/--duration 1 --warmup 0 --reply-timeout 120/; $valid_or_late"
 printed ' 0 unanswered, 0 repeated'
+run '--error-topic' "s/--duration 5/--duration 1 --warmup 0 --reply-timeout 120/; $valid_or_late"
+printed ' 0 errors, 200 in confirmations, 0 in dead-orders'
 run '--watch-group' "s/--duration 20/--duration 2 --warmup 0/; s/lag=30s/lag=9000/; $valid_or_late"
 printed 'lag up to'
 run '--rate-steps' "s/:10s/:1s/g; s/--duration 30/--duration 3 --reply-timeout 120/; $valid_or_late"

@@ -1,6 +1,6 @@
 //! What a load for the user's own application needs beside its scenario, and the live figures.
 
-use std::{net::TcpListener, path::Path, sync::Arc};
+use std::{net::TcpListener, sync::Arc};
 
 use clap::Args;
 use millrace_bench::{
@@ -13,6 +13,7 @@ use millrace_engine::notice;
 use millrace_net::metrics_page::MetricsPage;
 
 use crate::{
+    bench::command_config::CommandConfig,
     failure::{Failure, Outcome},
     output::Output,
     schemas::{self, BenchSchemas},
@@ -38,9 +39,13 @@ impl Endpoints {
         &self,
         load: &Scenario,
         lineup: &Lineup,
-        file: Option<&Path>,
+        files: &CommandConfig,
     ) -> Outcome<Option<Arc<dyn Schemas>>> {
-        let with = |registry| Ok(Some(Arc::new(BenchSchemas::new(registry)) as Arc<dyn Schemas>));
+        let file = files.path();
+        let of_replies = schemas::named_in(files.reply_path())?;
+        let with = |registry| {
+            Ok(Some(Arc::new(BenchSchemas::new(registry, of_replies)) as Arc<dyn Schemas>))
+        };
         let encodes = !load.schema.is_empty() || !load.key_schema.is_empty();
         if !encodes && load.reply_topic.is_empty() {
             let unused = |_| Err(Failure::line("--registry needs --schema or --reply-topic"));

@@ -56,15 +56,16 @@ impl Replay {
         // A result may come from anyone, so it decides neither which credentials are read nor
         // where they are sent.
         let is_secured = scenario.is_secured() || security.is_secured();
-        if is_secured {
+        let has_reply_login = self.setup.command_config.reply_path().is_some()
+            || self.setup.overrides.is_given("reply_property");
+        if is_secured || has_reply_login {
             scenario = scenario.with_security(&Default::default());
             for name in scenario.remove_foreign_settings() {
                 notice!("millrace: a secured replay ignores {name:?}; pass it as a flag");
             }
             scenario = scenario.with_security(&security);
         }
-        let applied = self.setup.overrides.apply_to(&mut scenario);
-        let notices = applied.map_err(|error| Failure::line(error.to_string()))?;
+        let notices = self.apply_flags(&mut scenario)?;
         if (is_secured || scenario.is_secured()) && !(security.is_secured() && names_a_target) {
             return Err(Failure::line(
                 "a replay with TLS or SASL takes no credentials and no address from the result; \
@@ -83,6 +84,22 @@ impl Replay {
         self.setup.is_replay = true;
         let purpose = advice.map(|it| Purpose::Explore(it.question)).or(goal.map(Purpose::Search));
         self.setup.measure(&scenario, purpose.unwrap_or(Purpose::Measure), notices)
+    }
+
+    /// Returns the notices. The cluster of the replies and its credentials come only from flags.
+    fn apply_flags(&self, scenario: &mut Scenario) -> Outcome<Vec<String>> {
+        let had_reply_cluster = !std::mem::take(&mut scenario.reply_bootstrap_server).is_empty();
+        scenario.reply_property.clear();
+        let applied = self.setup.overrides.apply_to(scenario);
+        let notices = applied.map_err(|error| Failure::line(error.to_string()))?;
+        self.setup.read_reply_config(scenario)?;
+        if had_reply_cluster && !scenario.has_reply_cluster() {
+            return Err(Failure::line(
+                "a replay takes no address for the replies from the result; pass \
+                 --reply-bootstrap-server or --reply-command-config again",
+            ));
+        }
+        Ok(notices)
     }
 
     /// A result may come from anyone, so it does not decide on which hosts programs are run.

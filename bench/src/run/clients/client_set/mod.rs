@@ -33,10 +33,12 @@ use crate::{
     delivery::Ledger,
     hosts::Host,
     latency::Distribution,
+    partition_counts::PartitionCounts,
     recording::{Acknowledgements, SecondOfAcks},
     records::{Cache, Records},
     result::WorkerClock,
     run::{
+        application::{Application, Latest, Observed, Watch},
         clock::{Clock, wake_on_time},
         job::{Job, SetPosition, layout::TopicPart},
     },
@@ -63,6 +65,8 @@ pub(crate) trait ClientSet {
     fn stop(&mut self) -> Result<()>;
     /// How far it is.
     fn status(&mut self) -> Result<Status>;
+    /// Whether it still waits for replies or for the lag, in a load that has ended at `end`.
+    fn awaits_application(&mut self, end: Duration) -> Result<bool>;
     /// Ends the load.
     fn finish(&mut self) -> Result<ClientResults>;
     /// The latest that is known of its latencies.
@@ -106,6 +110,7 @@ pub(crate) struct Checkpoint {
     end_to_end: Distribution,
     by_second: Vec<u64>,
     last: Duration,
+    application: Latest,
 }
 
 impl Checkpoint {
@@ -119,6 +124,10 @@ impl Checkpoint {
 
     pub(crate) fn end_to_end_latency(&self) -> &Distribution {
         &self.end_to_end
+    }
+
+    pub(crate) fn application(&self) -> &Latest {
+        &self.application
     }
 
     pub(crate) fn into_results(self) -> ClientResults {
@@ -157,6 +166,8 @@ pub(crate) struct ClientResults {
     pub(crate) acks: Acknowledgements,
     /// What each reader got, with the number of its subscription.
     pub(crate) read: Vec<(usize, Read)>,
+    /// What became of its own records, if they have no stamp.
+    pub(crate) application: Option<Observed>,
 }
 
 /// The client set of this process.
@@ -175,6 +186,7 @@ struct Load {
     /// The consumers that have a successor, each with its place in `readers`.
     replaced: Vec<(usize, Reader)>,
     shaped: shaped::Threads,
+    watch: Option<Watch>,
 }
 
 /// The thread of one consumer.
@@ -188,6 +200,8 @@ struct Reader {
 struct Shared {
     job: Job,
     records: Arc<Records>,
+    application: Option<Arc<Application>>,
+    partition_counts: Option<Arc<PartitionCounts>>,
     /// What each subscription has received.
     ledgers: Vec<Mutex<Ledger>>,
     is_stopped: AtomicBool,
@@ -216,7 +230,8 @@ impl Local {
     pub(crate) fn checkpoint(&self) -> Result<Checkpoint> {
         let shared = &self.load()?.shared;
         let end_to_end = shared.end_to_end.lock().unwrap_or_else(PoisonError::into_inner).clone();
-        let mut all = Checkpoint { end_to_end, ..Checkpoint::default() };
+        let application = shared.application.as_ref().map(|it| it.latest()).unwrap_or_default();
+        let mut all = Checkpoint { end_to_end, application, ..Checkpoint::default() };
         for recorder in &shared.recorders {
             let acks = recorder.lock().unwrap_or_else(PoisonError::into_inner);
             all.by_second.resize(all.by_second.len().max(acks.seconds.len()), 0);
@@ -239,8 +254,11 @@ impl Local {
 
 impl ClientSet for Local {
     fn prepare(&mut self, job: &Job, place: SetPosition) -> Result<Option<String>> {
+        let watch = job.watch_application(place)?;
         let shared = Arc::new(Shared {
             job: job.clone(),
+            application: watch.as_ref().map(|it| it.application().clone()),
+            partition_counts: job.watch_partitions(place)?,
             records: self.records.records(&job.scenario, &job.samples)?,
             ledgers: (0..job.subscriptions()).map(|_| Mutex::default()).collect(),
             is_stopped: AtomicBool::new(false),
@@ -266,6 +284,7 @@ impl ClientSet for Local {
             readers: Vec::new(),
             replaced: Vec::new(),
             shaped: shaped::Threads::default(),
+            watch,
         };
         if job.scenario.is_shaped() {
             load.shaped = shaped::Threads::spawn(&load, place)?;
@@ -290,7 +309,9 @@ impl ClientSet for Local {
     }
 
     fn start(&mut self, at: Instant) -> Result<()> {
-        self.load()?.shared.clock.get_or_init(|| Some(Clock::new(at)));
+        let load = self.load()?;
+        load.watch.iter().for_each(|it| it.start(Clock::new(at)));
+        load.shared.clock.get_or_init(|| Some(Clock::new(at)));
         Ok(())
     }
 
@@ -336,10 +357,16 @@ impl ClientSet for Local {
         })
     }
 
+    fn awaits_application(&mut self, end: Duration) -> Result<bool> {
+        let load = self.load.as_mut().ok_or_else(unprepared)?;
+        Ok(load.watch.as_mut().is_some_and(|it| it.is_waiting(end)))
+    }
+
     fn finish(&mut self) -> Result<ClientResults> {
         let mut load = self.load.take().ok_or_else(unprepared)?;
         load.shared.end();
         let mut results = load.shaped.join()?;
+        results.application = load.watch.take().map(Watch::finish);
         for thread in load.producers.drain(..) {
             results.handed.add(joined(thread)?);
         }
@@ -411,7 +438,13 @@ impl Shared {
     }
 
     fn equipment(&self) -> Equipment<'_> {
-        Equipment { job: &self.job, records: &self.records, process: self.process.as_deref() }
+        Equipment {
+            job: &self.job,
+            records: &self.records,
+            process: self.process.as_deref(),
+            application: self.application.as_ref(),
+            partition_counts: self.partition_counts.as_ref(),
+        }
     }
 
     fn produce(&self, number: u32, index: usize, ready: &Ready) -> Option<Handed> {

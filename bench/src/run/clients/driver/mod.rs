@@ -17,8 +17,10 @@ use millrace_client::error::{ClientError, Result};
 
 use super::{consumers::Arrival, producers::Share};
 use crate::{
+    partition_counts::PartitionCounts,
     records::Records,
     run::{
+        application::Application,
         clock::Clock,
         job::{Job, layout::TopicPart},
     },
@@ -35,6 +37,10 @@ pub(crate) struct Equipment<'e> {
     pub(crate) records: &'e Arc<Records>,
     /// The process of another client library, or `None` for the native one.
     pub(crate) process: Option<&'e Process>,
+    /// `None` in a load with stamps.
+    pub(crate) application: Option<&'e Arc<Application>>,
+    /// `None` unless a consumer must look for new partitions itself.
+    pub(crate) partition_counts: Option<&'e Arc<PartitionCounts>>,
 }
 
 /// A producer that is connected.
@@ -85,6 +91,6 @@ pub(crate) fn consumer(
     Ok(match with.process {
         Some(process) => Box::new(foreign::Client::consumer(with, process, subscription, parts)?),
         None if job.scenario.is_queue() => Box::new(shared::Member::connect(job, subscription)?),
-        None => Box::new(native::Reader::connect(job, subscription, parts)?),
+        None => Box::new(native::Reader::connect(with, subscription, parts)?),
     })
 }

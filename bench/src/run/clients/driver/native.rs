@@ -6,22 +6,22 @@ use std::{
     time::{Duration, Instant},
 };
 
-use millrace_client::{
-    consumer::Consumer,
-    error::{ClientError, Result},
-    producer::DirectProducer,
-};
+use millrace_client::{consumer::Consumer, error::Result, producer::DirectProducer};
 
 use super::{Consuming, Equipment, Producing, own_records::OwnRecords};
 use crate::{
     allocator::keep_freed_memory,
+    partition_counts::NewPartitions,
     payload::Stamp,
     recording::Way,
     records::Stamper,
     run::{
         clients::{consumers::Arrival, producers::Share},
         clock::Clock,
-        job::{Job, groups, layout::TopicPart},
+        job::{
+            groups,
+            layout::{TopicPart, topic_of},
+        },
     },
     scenario::Mode,
 };
@@ -43,15 +43,10 @@ pub(crate) struct Writer {
 
 /// Connects producer `number`.
 pub(crate) fn producer(
-    Equipment { job, records, .. }: Equipment<'_>,
+    Equipment { job, records, application, .. }: Equipment<'_>,
     number: u32,
 ) -> Result<Writer> {
-    let own = job.local.application.clone().map(|it| OwnRecords::new(it, records.clone()));
-    if job.scenario.has_own_records() && own.is_none() {
-        return Err(ClientError::invalid(
-            "a worker cannot send templated records or await replies",
-        ));
-    }
+    let own = application.map(|it| OwnRecords::new(it.clone(), records.clone()));
     let config = job.scenario.producer(&job.servers)?;
     let security = job.scenario.producer_security().build()?;
     let mut producer = DirectProducer::connect_secured(config, &job.topics_of(number), &security)?;
@@ -87,11 +82,19 @@ impl Producing for Writer {
                 let bytes = own.make(stamp)? as u64;
                 share.handed.value_bytes += if due >= job.scenario.warmup() { bytes } else { 0 };
             }
-            while !share.is_stopped() && !self.offer(now, ticket)? {
-                now = self.poll(now + POLL, share)?;
+            let mut is_queued = false;
+            while !is_queued && !share.is_stopped() {
+                is_queued = self.offer(now, ticket)?;
+                if !is_queued {
+                    now = self.poll(now + POLL, share)?;
+                }
             }
-            if share.is_stopped() {
+            if !is_queued {
                 break;
+            }
+            if let Some(own) = &mut self.own {
+                let topic = u32::try_from(topic_of(stamp, &job.scenario)).unwrap_or(0);
+                own.expect(stamp, (topic, self.producer.last_partition().unsigned_abs()));
             }
         }
         while !self.producer.is_idle() {
@@ -153,8 +156,10 @@ pub(crate) struct Reader {
     consumer: Option<Consumer>,
     /// Records that came while it was joining its group.
     early: Vec<Arrival>,
-    /// By name, the number of each topic and the number that its partition 0 has in an arrival.
+    /// By name, the number of each topic and its place among them. In an arrival, the topics take
+    /// the numbers of the partitions in turn.
     topics: BTreeMap<String, (usize, i32)>,
+    new_partitions: Option<NewPartitions>,
     run: u32,
     /// Whether the clock is read for each record, and not only once for a batch.
     times_each_record: bool,
@@ -163,14 +168,22 @@ pub(crate) struct Reader {
 
 impl Reader {
     /// Connects one that reads these partitions from these offsets on.
-    pub(crate) fn connect(job: &Job, subscription: usize, parts: &[TopicPart]) -> Result<Self> {
+    pub(crate) fn connect(
+        with: Equipment<'_>,
+        subscription: usize,
+        parts: &[TopicPart],
+    ) -> Result<Self> {
+        let job = with.job;
         let security = job.scenario.consumer_security().build()?;
         let mut config = job.scenario.consumer(&job.servers)?;
         config.allow_auto_create_topics = false;
         if job.scenario.joins_groups() {
             config.set("group.id", &groups::name(job, subscription))?;
+            // The group has no offset in a partition that is added during the load.
+            config.set("auto.offset.reset", "earliest")?;
         }
         let mut consumer = Consumer::connect_secured(config, &security)?;
+        let mut new_partitions = None;
         if job.scenario.joins_groups() {
             consumer.subscribe(&Vec::from_iter(parts.iter().map(|it| it.name.as_str())))?;
         } else {
@@ -178,15 +191,12 @@ impl Reader {
                 parts.iter().flat_map(|it| it.starts.iter().map(|start| (&*it.name, *start)));
             let own: Vec<_> = starts.clone().map(|(topic, (index, _))| (topic, index)).collect();
             consumer.assign(&own);
+            new_partitions = with.partition_counts.map(|it| NewPartitions::new(it.clone(), &own));
             for (topic, (partition, offset)) in starts {
                 consumer.seek(topic, partition, offset)?;
             }
         }
-        let (mut topics, mut first) = (BTreeMap::new(), 0);
-        for part in parts {
-            topics.insert(part.name.clone(), (part.number, first));
-            first += part.starts.iter().map(|(partition, _)| partition + 1).max().unwrap_or(0);
-        }
+        let topics = (0..).zip(parts).map(|(at, it)| (it.name.clone(), (it.number, at))).collect();
         let has_backlog = job.scenario.has_backlog();
         if has_backlog {
             keep_freed_memory();
@@ -199,6 +209,7 @@ impl Reader {
             consumer,
             early: Vec::new(),
             topics,
+            new_partitions,
             run: job.run,
             times_each_record: !has_backlog,
             is_member,
@@ -234,10 +245,12 @@ impl Consuming for Reader {
             return Ok(());
         }
         let Some(consumer) = &mut self.consumer else { return Ok(()) };
+        self.new_partitions.iter_mut().try_for_each(|it| it.assign_to(consumer))?;
+        let topics = i32::try_from(self.topics.len()).unwrap_or(1);
         consumer.poll_each(POLL, &mut |record| {
-            let Some(&(topic, first)) = self.topics.get(record.topic) else { return };
+            let Some(&(topic, place)) = self.topics.get(record.topic) else { return };
             arrivals.extend(Arrival::of(self.run, topic, record).map(|it| Arrival {
-                partition: first + record.partition,
+                partition: record.partition * topics + place,
                 delivered: if self.times_each_record { clock.now() } else { Duration::ZERO },
                 ..it
             }));

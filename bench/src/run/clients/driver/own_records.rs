@@ -7,7 +7,7 @@ use millrace_client::error::Result;
 use crate::{
     payload::Stamp,
     records::{Header, Records},
-    run::application::Application,
+    run::application::{Application, Destination, Scratch},
     templates::Record,
 };
 
@@ -17,11 +17,23 @@ pub(crate) struct OwnRecords {
     records: Arc<Records>,
     record: Record,
     key: Option<[u8; 8]>,
+    scratch: Scratch,
 }
 
 impl OwnRecords {
     pub(crate) fn new(application: Arc<Application>, records: Arc<Records>) -> Self {
-        Self { application, records, record: Record::default(), key: None }
+        Self {
+            application,
+            records,
+            record: Record::default(),
+            key: None,
+            scratch: Scratch::default(),
+        }
+    }
+
+    /// Expects a reply to the record that was made last, which is queued for `destination`.
+    pub(crate) fn expect(&mut self, stamp: Stamp, destination: Destination) {
+        self.application.expect((stamp, &self.record), destination, &mut self.scratch);
     }
 
     /// Makes the record of `stamp`, and returns the bytes of its own key and its value.

@@ -126,8 +126,7 @@ fn limits(
         commit: commits(loads),
         reply: application::judged_reply_latency(scenario, loads),
     };
-    let limits = scenario.limit.iter().filter_map(|it| Limit::parse(it).ok());
-    limits.map(|it| it.judge(result, &latencies)).collect()
+    Limit::all(scenario).iter().map(|it| it.judge(result, &latencies)).collect()
 }
 
 fn requests(loads: &[Measurement]) -> Requests {
