@@ -16,6 +16,9 @@ use crate::quantity::Parsed;
 /// A string that no template has, as a value and as JSON writes it.
 const MARK: [&str; 2] = ["\0mark", "\\u0000mark"];
 
+/// A field for a date or a time takes one of these.
+const TIMES: [&str; 2] = ["\"1970-01-01\"", "\"00:00\""];
+
 /// What all templates of a load share.
 #[derive(Debug, Default)]
 pub(crate) struct Shared {
@@ -93,7 +96,9 @@ impl Context {
         let bare = Self::JsonValue.escape(text);
         let mut spellings = [bare.as_ref(), Some(&string)];
         if self == Self::JsonString && !text.is_empty() {
-            spellings.reverse();
+            // A spreadsheet's number for a date has another start and unit than Avro's.
+            let is_time = || TIMES.iter().any(|it| schema.takes(path, it) == Ok(true));
+            spellings = [Some(&string), bare.as_ref().filter(|it| *it == "null" || !is_time())];
         }
         let mut refusal = None;
         for json in spellings.into_iter().flatten() {

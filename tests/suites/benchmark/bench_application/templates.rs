@@ -151,6 +151,7 @@ fn a_cell_gets_the_type_of_its_field() {
     for (from, to, cause) in [
         ("1.50", "\"1,50\"", "line 2 of --csv-file, the price"),
         ("\n2027-02-01", "\n01/02/2027", "such as 2027-01-31"),
+        ("\n2027-02-01", "\n46419", "such as 2027-01-31"),
         ("1970-01-01T00:00:01Z,", ",hi", "line 3 of --csv-file, the at"),
     ] {
         shop.save("rows.csv", rows.replace(from, to));
