@@ -72,6 +72,7 @@ impl Samples {
         let mut settings = Vec::from(source(scenario));
         settings.extend(texts.into_iter().chain(&scenario.header).cloned());
         let Scenario { key_schema_file, key_schema_id, schema_id, tombstones, seed, .. } = scenario;
+        settings.push(scenario.reply_message.clone());
         let formats = [scenario.key_format, scenario.value_format];
         settings.push(format!(
             "{key_schema_file} {key_schema_id} {schema_id} {formats:?} {tombstones} {seed}"

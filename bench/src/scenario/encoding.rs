@@ -21,6 +21,14 @@ impl Scenario {
                     && (self.key_schema.is_empty() || self.key_schema_file.is_empty()),
                 "a key or a value has a schema of the registry and one of a file; remove one",
             ),
+            (
+                self.reply_schema_file.is_empty() || place.is_some(),
+                "--reply-schema-file needs --reply-topic",
+            ),
+            (
+                self.reply_message.is_empty() || !self.reply_schema_file.is_empty(),
+                "--reply-message needs --reply-schema-file",
+            ),
             (self.schema_id.min(self.key_schema_id) >= 0, "the ID of a schema must be above 0"),
             (
                 self.schema_id == 0 || !self.schema_file.is_empty(),

@@ -341,6 +341,13 @@ pub struct Scenario {
     /// The message of a Protobuf --schema or --schema-file [default: the first]
     #[arg(long, value_name = "NAME", help_heading = APPLICATION)]
     pub message: String,
+    /// Decode the values of the replies with this schema, as for --schema-file; they start with an
+    /// ID if the values of the load do
+    #[arg(long, value_name = "FILE,...", help_heading = APPLICATION)]
+    pub reply_schema_file: String,
+    /// The message of a Protobuf --reply-schema-file, if the replies have no ID [default: the first]
+    #[arg(long, value_name = "NAME", help_heading = APPLICATION)]
+    pub reply_message: String,
 }
 
 /// The defaults, but for the three texts that a constant cannot hold.
@@ -427,6 +434,8 @@ const DEFAULTS: Scenario = Scenario {
     schema_id: 0,
     key_schema_id: 0,
     message: String::new(),
+    reply_schema_file: String::new(),
+    reply_message: String::new(),
 };
 
 impl Default for Scenario {

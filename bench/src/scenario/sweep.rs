@@ -31,8 +31,14 @@ const CANDIDATES_MAX: usize = 60_000;
 const OF_TOPICS: [&str; 3] = ["partitions", "replication_factor", "durability"];
 
 /// Fields that give the user's own records.
-const OF_TEMPLATES: [&str; 5] =
-    ["key_template", "value_template", "csv_file", "schema_file", "key_schema_file"];
+const OF_TEMPLATES: [&str; 6] = [
+    "key_template",
+    "value_template",
+    "csv_file",
+    "schema_file",
+    "key_schema_file",
+    "reply_schema_file",
+];
 
 impl Scenario {
     /// Each point with its settings, as `name=value`; without `vary`, the scenario itself.

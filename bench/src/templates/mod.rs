@@ -17,7 +17,11 @@ mod template;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use millrace_base::text::escape_controls;
-use millrace_client::error::{ClientError, Result};
+use millrace_client::{
+    consumer::RecordView,
+    error::{ClientError, Result},
+    registry::Frame,
+};
 
 use self::{
     field::{Field, Made},
@@ -50,6 +54,8 @@ pub(crate) struct Templates {
     key: Option<Field>,
     value: Option<Field>,
     headers: Vec<(String, Field)>,
+    /// The schema of the replies' values, and whether they start with an ID.
+    of_replies: Option<(Box<dyn Encoder>, bool)>,
     /// The share of records without a value.
     tombstones: f64,
     seed: u64,
@@ -163,6 +169,10 @@ impl Templates {
             encoder((schemas, &mut files), "--key-schema", of_key, load.key_schema_id)?;
         let of_value = [&*load.schema, &load.schema_file, &load.message];
         let value_encoder = encoder((schemas, &mut files), "--schema", of_value, load.schema_id)?;
+        let has_id = !load.schema.is_empty() || load.schema_id > 0;
+        let of_replies = ["", &load.reply_schema_file, &load.reply_message];
+        let of_replies =
+            encoder((schemas, &mut files), "--reply-schema", of_replies, has_id.into())?;
         let whole_key = (unique == Some(Place::Key)).then(Path::default);
         let path = if let Some(Place::Field(path)) = &unique { Some(path) } else { None };
         let header = |(name, source): (String, Source)| {
@@ -173,6 +183,7 @@ impl Templates {
             key: field(("key", key.as_ref()), key_encoder, whole_key.as_ref(), &shared)?,
             value: field(("value", value.as_ref()), value_encoder, path, &shared)?,
             headers: headers.into_iter().map(header).collect::<Result<_>>()?,
+            of_replies: of_replies.map(|it| (it, has_id)),
             tombstones: load.tombstones,
             seed: load.seed,
             files,
@@ -242,6 +253,14 @@ impl Templates {
             Some(Field::Encoded(_, it) | Field::Invented(it, _)) => Some(&**it),
             _ => None,
         })
+    }
+
+    /// The value of `reply` as JSON, if it fits the load's schema for replies.
+    pub(crate) fn decode_reply(&self, reply: &RecordView<'_>) -> Option<String> {
+        match self.of_replies.as_ref()? {
+            (schema, true) => schema.decode(&Frame::of_value(reply)?.data()).ok(),
+            (schema, false) => schema.decode(reply.value?).ok(),
+        }
     }
 
     fn fill(&self, mut draw: Draw, record: &mut Record) -> Filled {

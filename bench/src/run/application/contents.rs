@@ -11,7 +11,7 @@ use serde::de::IgnoredAny;
 use crate::{
     quantity::Parsed,
     scenario::{Path, Place, Wrappers},
-    templates::{Encoder, Identity, Schemas},
+    templates::{Encoder, Identity, Schemas, Templates},
 };
 
 /// A key or a value without its schema's encoding.
@@ -34,6 +34,8 @@ impl Plain<'_> {
 /// The schemas in which a reply may be.
 #[derive(Clone, Copy)]
 pub(super) struct Decoders<'r> {
+    /// They have the schema that the load names for the replies.
+    pub(super) templates: &'r Templates,
     pub(super) registry: Option<&'r dyn Schemas>,
     /// The load's own schemas for the key and the value, if they come from files. Each has its ID,
     /// or 0 for records without one.
@@ -64,6 +66,11 @@ impl<'r> Contents<'r> {
             bytes: json.into_bytes().into(),
             wrappers: Some(Wrappers::OfAvro),
         };
+        if part == 1
+            && let Some(json) = self.decoders.templates.decode_reply(self.record)
+        {
+            return Ok(decoded(json));
+        }
         let of_file = self.decoders.of_files[part];
         if let Some((schema, 0)) = of_file
             && !is_json(bytes)

@@ -80,7 +80,7 @@ impl Inbox {
     fn decoders(&self) -> Decoders<'_> {
         let encoders = self.templates.encoders();
         let of_files = [0, 1].map(|part| encoders[part].zip(self.file_ids[part]));
-        Decoders { registry: self.schemas.as_deref(), of_files }
+        Decoders { templates: &self.templates, registry: self.schemas.as_deref(), of_files }
     }
 
     fn take(&self, record: &RecordView<'_>, now: Duration, scratch: &mut Scratch) {

@@ -297,3 +297,25 @@ fn a_schema_file_gives_plain_records_or_those_of_a_registry() {
         assert!(said.contains(cause), "{said}");
     }
 }
+
+#[test]
+fn replies_are_decoded_with_a_schema_file_of_their_own() {
+    let (_broker, _, shop) = start();
+    // Both messages have the same bytes, so only the names tell which one has decoded a reply.
+    let text =
+        "syntax = \"proto3\"; message Order { int64 id = 1; } message Reply { int64 to = 1; }";
+    let proto = shop.save("shop.proto", text);
+    let [order, reply] = ["id", "to"].map(|it| {
+        shop.save(&format!("{it}.avsc"), avro_record(&[(it, json!("long"))]).to_string())
+    });
+    let line = format!(
+        "{SHORT} --rate=10 --reply-topic=orders --reply-timeout=120 --match=field:id \
+         --reply-match=field:to"
+    );
+    for (order, reply, flag) in
+        [(&proto, &proto, "--reply-message=Reply"), (&order, &reply, "--schema-id=5")]
+    {
+        let flags = ["--schema-file", order, "--reply-schema-file", reply, flag];
+        assert_eq!(counts(&shop.measure(&line, &flags)), [10, 0, 0], "{flag}");
+    }
+}

@@ -120,6 +120,7 @@ impl Replay {
             ("csv_file", &scenario.csv_file),
             ("schema_file", &scenario.schema_file),
             ("key_schema_file", &scenario.key_schema_file),
+            ("reply_schema_file", &scenario.reply_schema_file),
         ];
         if let Some((key, _)) = texts.iter().find(|it| !it.1.is_empty() && !is_given(it.0)) {
             return Err(Failure::line(format!(
