@@ -1,6 +1,13 @@
 //! Records are what their flags and files say, byte for byte, or the load is refused.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::{
+    collections::BTreeMap,
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering::Relaxed},
+    },
+    time::Duration,
+};
 
 use millrace_tests::{cluster::eventually, cluster_records::librdkafka};
 use rdkafka::{
@@ -233,23 +240,26 @@ fn long_keys_are_skewed_and_shared_with_the_value_and_follow_the_seed() {
 #[test]
 fn a_lost_tombstone_with_a_long_key_is_counted() {
     let (_broker, _, shop) = start();
-    let drops_tombstones: service::Answer = Box::new(|number, record| match record.payload() {
-        None if number % 2 == 0 => Vec::new(),
-        _ => vec![(Duration::ZERO, record)],
+    let dropped = Arc::new(AtomicU64::new(0));
+    let count = dropped.clone();
+    let drops_tombstones: service::Answer = Box::new(move |_, record| {
+        if record.payload().is_some() {
+            return vec![(Duration::ZERO, record)];
+        }
+        count.fetch_add(1, Relaxed);
+        Vec::new()
     });
-    let service = Service::start(&shop.bootstrap, drops_tombstones);
+    let _service = Service::start(&shop.bootstrap, drops_tombstones);
     let line = format!("{SHORT} --rate=100 --key-format=long --tombstones=0.3 --reply-timeout=4");
     let target = shop.measure(&line, &["--reply-topic=confirmations", "--value-template=a"]);
     let sent = shop.records("orders", 100);
-    drop(service);
-    let replies = shop.records("confirmations", 1);
-    let tombstones = |all: &[OwnedMessage]| all.iter().filter(|it| it.payload().is_none()).count();
+    let tombstones = sent.iter().filter(|it| it.payload().is_none()).count() as u64;
     assert!(sent.iter().all(|it| it.key().is_some_and(|it| it.len() == 8)));
-    assert!((15..45).contains(&tombstones(&sent)), "{}", tombstones(&sent));
-    // On a slow host, more replies may come too late.
+    assert!((15..45).contains(&tombstones), "{tombstones}");
+    eventually("the service gets them", || (dropped.load(Relaxed) == tombstones).then_some(()));
+    // On a slow host, some replies may also come too late.
     let [answered, unanswered, _] = counts(&target);
-    let dropped = (tombstones(&sent) - tombstones(&replies)) as u64;
-    assert!(answered + unanswered == 100 && unanswered >= dropped && dropped > 0, "{target:?}");
+    assert!(answered + unanswered == 100 && unanswered >= tombstones, "{target:?}");
 
     let line = line.replace("timeout=4", "timeout=120").replace("0.3", "1");
     assert_eq!(counts(&shop.measure(&line, &["--reply-topic=orders"])), [100, 0, 0]);
