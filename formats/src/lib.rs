@@ -224,7 +224,7 @@ impl Codec {
         matches!(self.0, Codecs::Json(_) | Codecs::UncheckedJson)
     }
 
-    /// What each record starts with, and what is not part of its format: Protobuf's message indexes.
+    /// What each record starts with, although its format lacks it: Protobuf's message indexes.
     #[must_use]
     pub fn prefix(&self) -> Vec<u8> {
         if let Codecs::Protobuf(codec) = &self.0 { codec.indexes() } else { Vec::new() }

@@ -53,7 +53,7 @@ impl Scenario {
             ),
             (
                 self.key_format != Format::Int || !is_matched_by_key,
-                "an int is too short to match replies by; pass --key-format long, or another --match",
+                "an int is too short to match replies by; use a long, or another --match",
             ),
             ((0.0..=1.0).contains(&self.tombstones), "--tombstones must be 0 to 1"),
             (

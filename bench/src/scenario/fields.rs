@@ -345,7 +345,7 @@ pub struct Scenario {
     /// ID if the values of the load do
     #[arg(long, value_name = "FILE,...", help_heading = APPLICATION)]
     pub reply_schema_file: String,
-    /// The message of a Protobuf --reply-schema-file, if the replies have no ID [default: the first]
+    /// The Protobuf message of replies that have no ID [default: the first]
     #[arg(long, value_name = "NAME", help_heading = APPLICATION)]
     pub reply_message: String,
 }

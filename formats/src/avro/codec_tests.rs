@@ -97,7 +97,8 @@ fn fields_may_come_in_any_order_but_only_once() {
 
 #[test]
 fn a_union_takes_the_first_branch_that_keeps_the_value() {
-    let holder = |name, kind| json!({"type": "record", "name": name, "fields": [{"name": "x", "type": kind}]});
+    let fields = |kind| json!([{"name": "x", "type": kind}]);
+    let holder = |name, kind| json!({"type": "record", "name": name, "fields": fields(kind)});
     let date = json!({"type": "int", "logicalType": "date"});
     let exact = json!({"type": "bytes", "logicalType": "decimal", "precision": 30, "scale": 20});
     for (schema, json, expected) in [

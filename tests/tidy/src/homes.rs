@@ -22,7 +22,7 @@ const HOMES: &[(&str, &[&str])] = &[
     ("rand_xoshiro", &["engine/base/src/random.rs"]),
     ("strsim", &["engine/base/src/config/nearest.rs"]),
     ("procfs_core", &["bench/src/accounting/"]),
-    ("crc_fast", &["engine/base/src/crc.rs"]),
+    ("crc_fast", &["engine/base/src/crc.rs", "net/client/src/partitioner.rs"]),
     ("crc32c", &["tests/"]),
     (
         "siphasher",
@@ -162,6 +162,7 @@ const HOMES: &[(&str, &[&str])] = &[
         "jiff",
         &[
             "engine/base/src/text/units.rs",
+            "formats/src/avro/logical.rs",
             "formats/src/json_schema/invent.rs",
             "bench/src/templates/placeholder.rs",
             "tools/src/groups/iso8601.rs",

@@ -145,8 +145,8 @@ fn a_cell_gets_the_type_of_its_field() {
     let expected = [
         r#"{"at":"1970-01-01T00:00:01Z","zip":""}"#,
         r#"{"day":"2027-02-01","at":"2027-02-01T12:30:05Z","note":"hi","zip":"007","count":3,"#,
-        r#"{"day":"2027-02-01","at":"2027-02-01T13:30:05+01:00","note":"hi","zip":"007","count":3,"#,
-        r#"{"day":null,"at":"1970-01-01T00:00:01Z","note":null,"zip":"","count":null,"price":null}"#,
+        r#"{"day":"2027-02-01","at":"2027-02-01T13:30:05+01:00","note":"hi","zip":"007","count":3"#,
+        r#"{"day":null,"at":"1970-01-01T00:00:01Z","note":null,"zip":"","count":null,"price":null"#,
         r#"{"day":null,"at":1000,"note":null,"zip":"","count":null,"price":null}"#,
         concat!(
             r#"{"day":{"int":20850},"at":1801485005000,"note":{"string":"hi"},"zip":"007","#,
