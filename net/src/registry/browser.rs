@@ -180,7 +180,7 @@ impl Decoder {
             let found = match wanted {
                 SchemaId::Number(id) => {
                     let subject = store.aliased(subject).unwrap_or_else(|| subject.to_owned());
-                    let holder = store.holder_of(&subject, id).map_or(&*subject, |it| it.0);
+                    let holder = store.holder_of(&subject, id)?.map_or(&*subject, |it| it.0);
                     store.registered(context_of(holder), id).map(|it| (id, it))
                 }
                 SchemaId::Guid(guid) => {

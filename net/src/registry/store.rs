@@ -10,6 +10,7 @@ use std::{
 use serde_json::{Value, json};
 
 use super::{
+    error::{Error, NOT_PERMITTED},
     keys::Keys,
     record::{Fields, Key, Record, Setting, number},
     schema::{Reference, Schema},
@@ -348,10 +349,28 @@ impl Store {
     }
 
     /// The subject that has the ID which a record of `subject` names: `subject` itself, or else the
-    /// one with its name in another context. The version follows it.
-    pub(super) fn holder_of<'a>(&'a self, subject: &'a str, id: i32) -> Option<(&'a str, i32)> {
-        let mut candidates = [subject].into_iter().chain(self.namesakes(subject));
-        candidates.find_map(|it| Some((it, self.version_with_id(it, id)?)))
+    /// one with its name in another context. The version follows it. It fails if other contexts
+    /// disagree, because a guess could read the record as something else.
+    pub(super) fn holder_of<'a>(
+        &'a self,
+        subject: &'a str,
+        id: i32,
+    ) -> Result<Option<(&'a str, i32)>, Error> {
+        let holding = |it| Some((it, self.version_with_id(it, id)?));
+        if let Some(own) = holding(subject) {
+            return Ok(Some(own));
+        }
+        let others = Vec::from_iter(self.namesakes(subject).filter_map(holding));
+        let mut meanings = others.iter().filter_map(|it| self.registered(context_of(it.0), id));
+        let first = meanings.next().map(|it| it.schema.guid());
+        if meanings.all(|it| Some(it.schema.guid()) == first) {
+            return Ok(others.first().copied());
+        }
+        let message = format!(
+            "ID {id} means different schemas for subject '{subject}' in several contexts. Add the \
+             writer's context to the registry's URL, as in /contexts/.NAME."
+        );
+        Err(Error::new(NOT_PERMITTED, message).unless_stale())
     }
 
     /// The IDs that have `guid`, with their contexts. Those whose own GUID it is hide the others.

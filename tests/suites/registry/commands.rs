@@ -31,6 +31,19 @@ fn schemas(registry: &Registry, line: &str) -> String {
 }
 
 #[test]
+fn a_saved_response_is_not_taken_for_a_json_schema() {
+    let (_broker, registry) = start();
+    registry.register("s", &record_of(&["a"]));
+    let folder = fresh_folder("schemas");
+    let file = folder.path().join("saved.json");
+    fs::write(&file, schemas(&registry, "get s --json")).expect("our folder");
+    let (file, url) = (file.to_str().expect("text"), registry.url());
+    let output = command::run(&["schemas", "register", "t", file, "--registry", &url], "");
+    assert!(String::from_utf8_lossy(&output.stderr).contains("a schema inside"), "{output:?}");
+    assert_eq!(registry.get("/subjects"), json!(["s"]));
+}
+
+#[test]
 fn records_are_written_and_read_as_json_with_schema_files_from_windows() {
     let console = format!("127.0.0.1:{}", free_port());
     let options = Options::default().with_shards(1).with("millrace.metrics.listener", &console);

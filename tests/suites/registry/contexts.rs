@@ -9,6 +9,19 @@ fn has_field(response: &Value, name: &str) -> bool {
 }
 
 #[test]
+fn an_id_that_two_other_contexts_give_different_schemas_is_not_guessed() {
+    let (_broker, registry) = start_with_records(&[
+        stored(":.prod:pay-value", 1, 1, record_of(&["amount"])),
+        stored(":.test:pay-value", 1, 1, record_of(&["cents"])),
+        stored(":.prod:pay-value", 2, 2, record_of(&["both"])),
+        stored(":.test:pay-value", 2, 2, record_of(&["both"])),
+    ]);
+    registry.assert_refuses("GET /schemas/ids/1?subject=pay-value", NONE, 42205, "/contexts/");
+    assert!(has_field(&registry.get("/contexts/.test/schemas/ids/1?subject=pay-value"), "cents"));
+    assert!(has_field(&registry.get("/schemas/ids/2?subject=pay-value"), "both"));
+}
+
+#[test]
 fn an_id_is_found_in_the_context_that_has_the_subject() {
     let (_broker, registry) = start_with_records(&[
         stored("other-value", 1, 1, record_of(&["other"])),

@@ -109,9 +109,15 @@ impl Submit {
         if let Some(kind) = &self.kind {
             return Ok(kind.to_ascii_uppercase());
         }
-        let is_avro = || serde_json::from_str::<Value>(text).is_ok_and(|it| it["type"] == "record");
+        let json = serde_json::from_str::<Value>(text).unwrap_or_default();
         match TYPES.iter().find(|it| has_extension(&self.file, it.0)).map(|it| it.1) {
-            Some("JSON") if is_avro() => Ok("AVRO".to_owned()),
+            Some("JSON") if json["type"] == "record" => Ok("AVRO".to_owned()),
+            // As a JSON Schema, it would accept every record.
+            Some("JSON") if json["schema"].is_string() => Err(Failure::line(format!(
+                "{} is a registry's message with a schema inside; save only the text of its field \
+                 \"schema\", which `millrace schemas get` prints without --json",
+                self.file.display()
+            ))),
             Some(kind) => Ok(kind.to_owned()),
             None => Err(Failure::line(format!(
                 "the name {} tells no type; pass --type avro, protobuf or json",

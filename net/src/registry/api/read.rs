@@ -251,7 +251,7 @@ impl Call<'_> {
         let id = text.parse().map_err(|_| Error::new(404, "HTTP 404 Not Found"))?;
         let subject = self.request.qualified(self.request.parameter("subject"));
         let subject = self.unaliased(subject.trim_start_matches(ANY_CONTEXT).to_owned());
-        let holder = self.store.holder_of(&subject, id).filter(|_| !subject.is_empty());
+        let holder = self.store.holder_of(&subject, id)?.filter(|_| !subject.is_empty());
         let context = context_of(holder.map_or(&subject, |it| it.0));
         let registered = self.store.registered(context, id).ok_or_else(unknown)?;
         self.caller.require_id(self.store, id, registered)?;
