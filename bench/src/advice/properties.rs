@@ -79,6 +79,7 @@ pub(super) fn can_lose(acks: &str, facts: &BTreeMap<String, String>) -> String {
             .to_owned(),
     };
     let power = match number("flush.messages") {
+        Some(1) if replicas > 1 && acks == "1" => " Their fsync does not prevent that.",
         Some(1) => " Records are fsynced first, so a power cut loses none.",
         Some(_) if replicas == 1 || acks == "1" => {
             " Records are not fsynced first, so a power cut loses the newest."

@@ -4,6 +4,7 @@ use std::{cmp::Reverse, fmt};
 
 use super::{
     checks::{self, Check, Status},
+    duel::{Duel, contested},
     kind::Kind,
     place, trend,
 };
@@ -26,6 +27,10 @@ const SESSION_TIMEOUT: &str = "broker.session.timeout.ms";
 /// Kafka keeps its disk busy with deleted topics unless it has these settings.
 const KAFKA_ADVICE: &str = "; if the broker is Kafka, start it with \
     log.segment.delete.delay.ms=500 and log.initial.task.delay.ms=500";
+
+/// Of the 20 orders of three loads each, two put all of one side first.
+const CHANCE: &str = "with three repetitions, chance alone can give one figure in ten a winner; \
+    pass --repetitions 5 before you publish one";
 
 /// How much a caveat matters.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -73,6 +78,9 @@ pub(super) fn all(run: &RunResult, kind: Kind, checks: &[Check]) -> Vec<Caveat> 
     busy_disk(run).into_iter().for_each(|it| add(Weight::Warning, "Busy disk", it));
     let load = Scenario::parse("", &run.manifest.scenario_toml);
     let has_rounds = kind == Kind::Sweep && load.is_ok_and(|it| it.is_bounded());
+    if kind == Kind::Sweep && has_winner_of_three(run) {
+        add(Weight::Remark, "Noise", CHANCE.to_owned());
+    }
     let advised = run.advice.iter().flat_map(Advice::safest);
     for target in advised.filter_map(|it| run.targets.get(it.point)) {
         add(Weight::Remark, "Guarantee", guarantee(run, target));
@@ -105,6 +113,12 @@ pub(super) fn all(run: &RunResult, kind: Kind, checks: &[Check]) -> Vec<Caveat> 
     let titles = Vec::from_iter(all.iter().map(|it| it.title));
     all.sort_by_key(|it| (Reverse(it.weight), titles.iter().position(|title| *title == it.title)));
     all
+}
+
+fn has_winner_of_three(run: &RunResult) -> bool {
+    let rows = contested(run).unwrap_or_default();
+    let mut won = rows.iter().flat_map(Duel::all).filter(|it| !it.leaders().is_empty());
+    won.any(|it| it.first.point.repetitions.len().max(it.other.point.repetitions.len()) == 3)
 }
 
 fn guarantee(run: &RunResult, target: &TargetResult) -> String {

@@ -20,7 +20,7 @@ pub(crate) const BATCH: &str = "batch.size";
 pub(crate) const LINGER: &str = "linger.ms";
 
 /// The conditions that are no part of a guarantee.
-const OF_THE_LOAD: [&str; 3] = [RATE, "record_size_bytes", "mode"];
+const OF_THE_LOAD: [&str; 4] = [RATE, "byte_rate", "record_size_bytes", "mode"];
 
 /// Names and values. Each name has one spelling, whatever the user typed.
 pub(crate) type Settings = Vec<(String, String)>;

@@ -170,7 +170,12 @@ impl Guarantee {
             }
             _ => "every in-sync replica, of which an unknown number was required".to_owned(),
         };
+        let is_uncopied = self.acks == Some(Acks::Leader) && self.replicas != Some(1);
         let (verb, rest) = match self.fsync {
+            Some(true) if is_uncopied => ("fsynced", ", so a change of leader can lose it"),
+            Some(false) if is_uncopied => {
+                ("in memory", ", so a power cut or a change of leader can lose it")
+            }
             Some(true) => ("fsynced", ", so it survives a power cut"),
             Some(false) => ("in memory", ", so a power cut there can lose it"),
             None => ("stored", ", but the result does not reveal whether it was fsynced"),

@@ -4,10 +4,11 @@ use std::{fs, net::TcpListener, path::Path};
 
 use millrace_bench::result::{Behind, RunResult};
 use millrace_tests::{
-    broker::{Broker, Options, binary, millrace},
+    broker::{Broker, Options, binary, fresh_folder, millrace},
     command::run,
     proxy::Proxy,
 };
+use serde_json::{Value, json};
 
 use super::bench_workloads::Bench;
 
@@ -94,6 +95,53 @@ fn the_cpu_time_of_a_stored_exploration_says_whose_it_is() {
         for (at, _) in text.match_indices("CPU per record") {
             assert!(owners.iter().any(|it| text[..at].ends_with(it)), "{format} at {at}");
         }
+    }
+}
+
+/// The summary of a stored run of Millrace and Kafka, after `change` of each, which gets its place.
+fn changed_summary(change: impl Fn(usize, &mut Value)) -> String {
+    let stored = include_str!("../../../bench/results/0.7.0/host/latency-20k/result.json");
+    let mut result: Value = serde_json::from_str(stored).expect("it is JSON");
+    for (at, target) in result["targets"].as_array_mut().expect("a list").iter_mut().enumerate() {
+        target["topic"]["flush.messages"] = json!("1");
+        change(at, target);
+    }
+    let folder = fresh_folder("bench");
+    fs::write(folder.path().join("result.json"), result.to_string()).expect("the folder is ours");
+    report(&folder.path().display().to_string(), "summary")
+}
+
+#[test]
+fn with_acks_1_an_fsync_saves_no_record_from_a_change_of_leader() {
+    for (replicas, fate) in [("1", "survives a power cut"), ("3", "change of leader can lose it")] {
+        let summary = changed_summary(|_, target| {
+            target["client"]["acks"] = json!("1");
+            target["topic"]["replication.factor"] = json!(replicas);
+        });
+        assert!(summary.contains(fate), "{summary}");
+    }
+}
+
+#[test]
+fn a_lower_rate_in_bytes_is_no_better_setting() {
+    let summary = changed_summary(|at, target| {
+        target["point"] = json!({"target": "a", "settings": [format!("byte_rate={at}")]});
+    });
+    assert!(summary.contains("(byte_rate=0), the ack p99 is"), "{summary}");
+    assert!(!summary.contains("best settings"), "{summary}");
+}
+
+#[test]
+fn a_winner_of_three_repetitions_comes_with_the_odds_of_chance() {
+    for count in [3, 5] {
+        let summary = changed_summary(|at, target| {
+            target["point"] = json!({"target": target["name"], "settings": ["acks=all"]});
+            let mut repetition = target["repetitions"][0].clone();
+            repetition["ack_p50_us"] = json!(100 + 100 * at);
+            target["repetitions"] = json!(vec![repetition; count]);
+        });
+        assert!(summary.contains("millrace is faster"), "{summary}");
+        assert_eq!(summary.contains("one figure in ten"), count == 3, "{summary}");
     }
 }
 
