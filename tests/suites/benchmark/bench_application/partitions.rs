@@ -56,6 +56,23 @@ fn an_application_that_is_too_slow_on_one_of_16_partitions_falls_behind_there() 
     assert!(shop.text("out/report.html").contains("orders-5"));
 }
 
+#[test]
+fn one_slow_reply_in_a_quiet_partition_is_no_backlog() {
+    let (_broker, _, shop) = start();
+    shop.done("topics alter --topic orders --partitions 16");
+    // Each partition gets a record a second. The early spread outweighs a busy host's delays.
+    let answer: Answer = Box::new(|number, record| {
+        let ms = if number == 47 { 2_000 } else { number % 2 * 300 };
+        vec![(Duration::from_millis(ms), record)]
+    });
+    let _service = Service::start(&shop.bootstrap, answer);
+    let line = format!("{REPLIES} --rate=16 --duration=3 --reply-timeout=120");
+    let in_turn = "--producer-property=partitioner.class=RoundRobinPartitioner";
+    let all = shop.measure(&line, &[in_turn]).application_partitions;
+    assert!(all.iter().any(|it| it.reply_max_us >= Some(1.9e6)), "{all:?}");
+    assert!(all.iter().all(|it| it.falls_behind_at_records_per_s.is_none()), "{all:?}");
+}
+
 /// Gives `topic` five partitions, and returns a producer that knows them.
 fn add_partitions(bootstrap: &str, topic: &str) -> BaseProducer {
     let output = run(&["topics", "alter", "--partitions=5", "--topic", topic, "-b", bootstrap], "");

@@ -30,6 +30,9 @@ const EARLY_DELAY_MIN_S: f64 = 0.5;
 const RISE_MIN_S: usize = 4;
 const STALLED_MIN: u64 = 3;
 
+/// A partition must be late in so many seconds, because one slow reply can be all that it has.
+const LATE_MIN_S: usize = 3;
+
 /// With so many commits, each third of the time has one.
 const COMMITS_MIN: usize = 3;
 
@@ -79,15 +82,19 @@ fn finite(delays: &Delays) -> impl Iterator<Item = f64> {
     delays.iter().flatten().copied().filter(|it| it.is_finite())
 }
 
-/// An application that replies in batches has a delay that falls between two of them. Only a growth
-/// beyond that fall is a backlog.
-fn outgrows_falls(delays: &Delays, jitter_s: f64) -> Option<bool> {
+fn deepest_fall(delays: &Delays) -> f64 {
     let mut highest = 0.0_f64;
     let fall = |delay: f64| {
         highest = highest.max(delay);
         highest - delay
     };
-    grows(delays, jitter_s + finite(delays).map(fall).fold(0.0, f64::max))
+    finite(delays).map(fall).fold(0.0, f64::max)
+}
+
+/// An application that replies in batches has a delay that falls between two of them. Only a growth
+/// beyond that fall is a backlog.
+fn outgrows_falls(delays: &Delays, jitter_s: f64) -> Option<bool> {
+    grows(delays, jitter_s + deepest_fall(delays))
 }
 
 /// Whether `delays` grow, and do so from most seconds to the next. A pause or a batch does not.
@@ -125,8 +132,12 @@ fn is_behind(all: &[SecondOfPartition], seconds: &Range<u64>, jitter_s: f64) -> 
     let own = Vec::from_iter(within(all, seconds));
     let silent = own.iter().rev().flatten().take_while(|it| it.least_us.is_none());
     let delays = own.iter().map(|it| Some(f64::from(it.as_ref()?.least_us?) / 1e6));
+    let delays = Vec::from_iter(delays);
+    let least = finite(&delays).fold(f64::INFINITY, f64::min);
+    let late_s = finite(&delays).filter(|it| *it > least + jitter_s).count();
     silent.map(|it| u64::from(it.unanswered)).sum::<u64>() >= STALLED_MIN
-        || replies_grow(&Vec::from_iter(delays), jitter_s) == Some(true)
+        || replies_grow(&delays, jitter_s) == Some(true)
+            && late_s >= LATE_MIN_S.min(delays.len() - 1)
 }
 
 /// `topics` has the name of each of the load's topics.
@@ -150,9 +161,9 @@ fn by_replies<'n>(replies: &Replies, topics: &'n [String], seconds: &Range<u64>)
     let has_backlog = growth == Some(true)
         || !behind.is_empty()
         || are_too_many(unanswered, answered)
-        || [&slowest[..], last_third(&slowest), last_third(&most)]
-            .iter()
-            .any(|it| rises(it, jitter_s));
+        || [&slowest[..], last_third(&most)].iter().any(|it| rises(it, jitter_s))
+        // A few seconds alone do not show how much the slowest replies vary.
+        || rises(last_third(&slowest), jitter_s + deepest_fall(&slowest));
     // A short part can show a steep backlog, but cannot rule out a slow one.
     let is_clear = has_backlog || growth.is_some() && seconds.end - seconds.start >= PART_MIN_S;
     Judgement { keeps_up: is_clear.then_some(!has_backlog), behind }
