@@ -306,12 +306,20 @@ impl Contract {
     /// Whether a request with this contract means version `number`, which has `stored`. Only one of
     /// the two needs the property for the version.
     pub(super) fn finds(&self, stored: &Self, number: i32) -> bool {
-        let are_equal_otherwise = || self.clone().numbered(None) == stored.clone().numbered(None);
         match (self.property(VERSION), stored.property(VERSION)) {
-            (None, Some(_)) => are_equal_otherwise(),
-            (Some(wanted), None) => wanted.parse() == Ok(number) && are_equal_otherwise(),
+            (None, Some(_)) => self.is_equal_otherwise(stored),
+            (Some(wanted), None) => wanted.parse() == Ok(number) && self.is_equal_otherwise(stored),
             _ => self == stored,
         }
+    }
+
+    /// Apart from the property for the version. It runs for each version, so it copies nothing.
+    fn is_equal_otherwise(&self, other: &Self) -> bool {
+        let empty = Metadata::default();
+        let both = [self, other].map(|it| it.metadata.as_ref().unwrap_or(&empty));
+        let [rest, other_rest] = both.map(|it| (&it.tags, &it.sensitive, &it.unknown));
+        let [properties, others] = both.map(|it| it.properties.iter().filter(|it| it.0 != VERSION));
+        self.rule_set == other.rule_set && rest == other_rest && properties.eq(others)
     }
 
     /// Adds it to a GUID, as Confluent's registry does.

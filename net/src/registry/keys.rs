@@ -90,6 +90,21 @@ impl Keys {
         let own = self.0.range(KeyId::of_kek(kek)..).take_while(move |it| it.0.kek == kek);
         own.filter_map(|(id, it)| Some((id.dek.as_ref()?, &it.0)))
     }
+
+    /// Those of them that have this subject and this algorithm.
+    pub(super) fn versions(
+        &self,
+        kek: &str,
+        subject: &str,
+        algorithm: &str,
+    ) -> Vec<(&Dek, &Fields)> {
+        let bound = |version| {
+            let dek = Dek { subject: subject.to_owned(), algorithm: algorithm.to_owned(), version };
+            KeyId { kek: kek.to_owned(), dek: Some(dek) }
+        };
+        let own = self.0.range(bound(i32::MIN)..=bound(i32::MAX));
+        own.filter_map(|(id, it)| Some((id.dek.as_ref()?, &it.0))).collect()
+    }
 }
 
 pub(super) fn is_deleted(key: &Fields) -> bool {

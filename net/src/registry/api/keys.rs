@@ -277,12 +277,8 @@ impl Call<'_> {
         let kek_id = KeyId::of_kek(kek);
         let is_kek_deleted = self.store.keys().get(&kek_id).is_none_or(is_deleted);
         let algorithm = algorithm(self.request.parameter("algorithm"))?;
-        let is_meant = |(dek, key): &(&Dek, &Fields)| {
-            dek.subject == subject
-                && dek.algorithm == algorithm
-                && (with_deleted || !is_deleted(key))
-        };
-        let mut deks = Vec::from_iter(self.store.keys().deks(kek).filter(is_meant));
+        let mut deks = self.store.keys().versions(kek, subject, algorithm);
+        deks.retain(|it| with_deleted || !is_deleted(it.1));
         let version = match (method, path) {
             ("GET", ["versions"]) => {
                 self.kek(kek, with_deleted)?;
