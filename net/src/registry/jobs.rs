@@ -57,6 +57,10 @@ impl Document {
         Self { schema: schema.clone(), imports: self.imports.clone() }
     }
 
+    pub(super) fn imported_bytes(&self) -> usize {
+        self.imports.iter().map(|it| it.schema.text().len()).sum()
+    }
+
     fn encode(&self) -> Value {
         let import = |it: &Import| json!({ "name": it.name(), "text": it.schema.text() });
         let imports = Vec::from_iter(self.imports.iter().map(import));

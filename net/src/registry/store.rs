@@ -373,6 +373,11 @@ impl Store {
         Err(Error::new(NOT_PERMITTED, message).unless_stale())
     }
 
+    /// Whether a record of `subject` with the ID of a namesake's `version` is read with its schema.
+    pub(super) fn leads_to(&self, subject: &str, version: &Version) -> bool {
+        matches!(self.holder_of(subject, version.id), Ok(Some(it)) if it.0 != subject)
+    }
+
     /// The IDs that have `guid`, with their contexts. Those whose own GUID it is hide the others.
     pub(super) fn ids_of_guid(&self, guid: u128) -> Vec<(&str, i32, &Registered)> {
         let all = self.guids.range((guid, String::new(), i32::MIN)..).take_while(|it| it.0 == guid);

@@ -49,6 +49,25 @@ fn an_id_is_found_in_the_context_that_has_the_subject() {
 }
 
 #[test]
+fn a_writer_gets_no_id_from_another_context_that_its_readers_would_take_for_another_schema() {
+    let (_broker, registry) = start();
+    registry.register("pay-value", &record_of(&["pay"]));
+    registry.register(":.a:pay-value", &record_of(&["refund"]));
+    registry.register(":.a:pay-value", &record_of(&["second"]));
+    assert_eq!(registry.done("POST /subjects/pay-value", &record_of(&["second"]))["id"], 2);
+    registry.done("PUT /mode/:.b:pay-value", &json!({"mode": "IMPORT"}));
+    let third = with(record_of(&["third"]), json!({"id": 2, "version": 3}));
+    assert_eq!(registry.register(":.b:pay-value", &third), 2);
+    for name in ["refund", "third"] {
+        registry.assert_refuses("POST /subjects/pay-value", &record_of(&[name]), 40403, "");
+    }
+    registry.assert_refuses("GET /subjects/pay-value/versions/3", NONE, 40402, "");
+    registry.done("DELETE /subjects/pay-value/versions/1", NONE);
+    registry.done("DELETE /subjects/:.a:pay-value/versions/2", NONE);
+    registry.assert_refuses("GET /subjects/pay-value/versions/latest", NONE, 40401, "");
+}
+
+#[test]
 fn a_cleared_id_gives_the_schema_that_is_imported_next() {
     // The whole registry, the global context, one context, and one subject.
     for (scope, context) in

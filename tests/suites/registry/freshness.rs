@@ -34,6 +34,20 @@ fn a_record_of_another_producer_shows_as_soon_as_it_is_acknowledged() {
 }
 
 #[test]
+fn a_new_id_of_a_subject_hides_the_same_id_in_another_context_at_once() {
+    let staged = (1..20).map(|id| stored(":.staging:s", id, id, json!({"schema": "\"long\""})));
+    let (broker, registry) = start_with_records(&Vec::from_iter(staged));
+    let mut producer = Connection::open(broker.address()).expect("it listens");
+    for id in 1..20 {
+        let target = format!("/schemas/ids/{id}?subject=s");
+        assert_eq!(registry.get(&target)["schema"], "\"long\"");
+        let (key, value) = stored("s", id, id, json!({"schema": "\"int\""}));
+        produce(&mut producer, &key, &value);
+        assert_eq!(registry.get(&target)["schema"], "\"int\"");
+    }
+}
+
+#[test]
 fn every_node_serves_the_latest_version_while_the_leader_moves() {
     let (mut cluster, registries) = Registry::start_cluster(&[]);
     let mut version = 0;

@@ -130,3 +130,17 @@ fn a_body_without_a_declared_length_ends_at_the_limit() {
     socket.read_exact(&mut status).expect("a response");
     assert_eq!(&status, b"HTTP/1.1 413");
 }
+
+#[test]
+fn a_list_counts_the_references_that_it_writes_out() {
+    let large = json!({"type": "fixed", "name": "Large", "size": 1, "doc": "x".repeat(100_000)});
+    let mut records = vec![stored("large", 1, 1, json!({"schema": large.to_string()}))];
+    let references = json!([{"name": "Large", "subject": "large", "version": 1}]);
+    let small = json!({"schema": "[\"Large\"]", "references": references});
+    records.extend((1..=100).map(|version| stored("small", version, 2, small.clone())));
+    let (_broker, registry) = start_with_records(&records);
+    assert_eq!(registry.get("/schemas").as_array().map(Vec::len), Some(101));
+    registry.assert_refuses("GET /schemas?format=resolved", NONE, 400, "lower limit");
+    let page = registry.get("/schemas?format=resolved&limit=3");
+    assert!(page[2]["schema"].as_str().is_some_and(|it| it.len() > 100_000));
+}

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use millrace_engine::acl::Operation::Describe;
+use serde_json::Value;
 
 use super::{Call, Decision};
 use crate::registry::{
@@ -167,19 +168,40 @@ impl Call<'_> {
     pub(super) fn look_up(&self, subject: &str) -> Decision {
         self.request.submission()?;
         let own = self.look_up_in(subject);
-        if matches!(own, Ok(None) | Err(Stop::Refused(_))) {
-            for namesake in self.store.namesakes(subject) {
-                match self.look_up_in(namesake) {
-                    Ok(Some(found)) => return Ok(self.shown_version(namesake, found)?.into()),
-                    Err(Stop::Needs(jobs)) => return Err(Stop::Needs(jobs)),
-                    Ok(None) | Err(Stop::Refused(_)) => {}
-                }
-            }
+        if matches!(own, Ok(None) | Err(Stop::Refused(_)))
+            && let Some(shown) = self.look_up_elsewhere(subject)?
+        {
+            return Ok(shown.into());
         }
         match own? {
             Some(found) => Ok(self.shown_version(subject, found)?.into()),
             None => Err(self.no_such_schema(subject).into()),
         }
+    }
+
+    /// The stored schemas of all contexts are recognized together, because each stop starts the
+    /// search again. Other jobs are not gathered, because each can hold a copy of the request.
+    fn look_up_elsewhere(&self, subject: &str) -> Result<Option<Value>, Stop> {
+        let mut jobs = Vec::new();
+        for namesake in self.store.namesakes(subject) {
+            match self.look_up_in(namesake) {
+                Ok(Some(found)) => {
+                    if jobs.is_empty() && self.store.leads_to(subject, found.1) {
+                        return self.shown_version(namesake, found).map(Some);
+                    }
+                    break;
+                }
+                Err(Stop::Needs(more)) => {
+                    let is_light = more.iter().all(|it| it.task == Task::Recognize);
+                    jobs.extend(more);
+                    if !is_light {
+                        break;
+                    }
+                }
+                Ok(None) | Err(Stop::Refused(_)) => {}
+            }
+        }
+        if jobs.is_empty() { Ok(None) } else { Err(Stop::Needs(jobs)) }
     }
 
     pub(super) fn no_such_schema(&self, subject: &str) -> Error {

@@ -39,7 +39,8 @@ pub(super) struct Answer {
     pub(super) changes: Option<i32>,
     /// The protocol level that the cluster needs for its records.
     pub(super) level: u16,
-    /// Whether a subject in another context, which this node has not read yet, would change it.
+    /// Whether a version with the same ID in another context, which this node has not read yet,
+    /// would change it.
     pub(super) is_tentative: bool,
 }
 

@@ -83,18 +83,40 @@ impl Call<'_> {
         let all =
             all.filter(|(_, it)| rule.is_empty() || it.1.schema.contract().has_rule_of_type(rule));
         let rows = Vec::from_iter(self.request.page(all).take(REGISTRY_SCHEMA_ROWS));
-        let schemas = rows.iter().map(|(_, it)| &it.1.schema);
-        let bytes: usize = schemas.map(|it| it.text().len() + it.contract().bytes()).sum();
-        if bytes > REGISTRY_RESPONSE_BYTES / 2 {
-            let message = "These schemas are too large for one response. Pass a lower limit.";
-            return Err(Error::new(400, message).into());
+        self.check_size(rows.iter().map(|(subject, it)| (*subject, &it.1.schema)))?;
+        // With one job for each decision, each row would be built again for all later rows.
+        let (mut list, mut jobs) = (Vec::new(), Vec::new());
+        for (subject, it) in rows {
+            match self.shown_version(subject, it) {
+                Ok(mut shown) => {
+                    aliases.get(subject).into_iter().for_each(|it| shown["aliases"] = json!(it));
+                    list.push(shown);
+                }
+                Err(Stop::Needs(more)) => jobs.extend(more),
+                Err(refusal) => return Err(refusal),
+            }
         }
-        let shown = rows.into_iter().map(|(subject, it)| {
-            let mut shown = self.shown_version(subject, it)?;
-            aliases.get(subject).into_iter().for_each(|it| shown["aliases"] = json!(it));
-            Ok(shown)
-        });
-        Ok(shown.collect::<Result<Value, Stop>>()?.into())
+        if jobs.is_empty() { Ok(Value::from(list).into()) } else { Err(Stop::Needs(jobs)) }
+    }
+
+    /// Refuses a list of these schemas of these subjects before it is built, if it is too large.
+    fn check_size<'a>(
+        &self,
+        schemas: impl Iterator<Item = (&'a str, &'a Arc<Schema>)>,
+    ) -> Result<(), Error> {
+        let is_resolved = self.request.parameter("format").eq_ignore_ascii_case("resolved");
+        let mut bytes = 0;
+        for (subject, schema) in schemas {
+            bytes += schema.text().len() + schema.contract().bytes();
+            if is_resolved && schema.kind() == AVRO {
+                bytes += Document::resolve(self.store, subject, schema)?.imported_bytes();
+            }
+            if bytes > REGISTRY_RESPONSE_BYTES / 2 {
+                let message = "These schemas are too large for one response. Pass a lower limit.";
+                return Err(Error::new(400, message));
+            }
+        }
+        Ok(())
     }
 
     pub(super) fn list_versions(&self, subject: &str) -> Decision {
@@ -128,7 +150,10 @@ impl Call<'_> {
             }
             Ok((subject, self.named_version(subject, text, with_deleted)?))
         };
-        let elsewhere = || self.store.namesakes(subject).find_map(|it| read(it).ok());
+        let elsewhere = || {
+            let found = self.store.namesakes(subject).find_map(|it| read(it).ok());
+            found.filter(|(_, it)| self.store.leads_to(subject, it.1))
+        };
         read(subject).or_else(|error: Error| elsewhere().ok_or(error))
     }
 
@@ -255,9 +280,10 @@ impl Call<'_> {
         let context = context_of(holder.map_or(&subject, |it| it.0));
         let registered = self.store.registered(context, id).ok_or_else(unknown)?;
         self.caller.require_id(self.store, id, registered)?;
+        let is_plain = !subject.is_empty() && context_of(&subject).is_empty();
         Ok(Found {
             registered,
-            is_tentative: holder.is_none() && !subject.is_empty() && context.is_empty(),
+            is_tentative: is_plain && holder.is_none_or(|it| it.0 != subject),
             holder: holder.map(|it| (it.0.to_owned(), it.1)),
         })
     }
