@@ -164,7 +164,7 @@ fn no_run_passes_against_one_of_its_figures() {
                 || it.point.is_none() && (!it.valid || it.delivery.failed > 0 || has_failed)
         };
         let misses = |it: &TargetResult| {
-            let acks = Some(&it.ack_latency_us).filter(|_| it.client["acks"] != "0");
+            let acks = (it.client["acks"] != "0").then_some(&it.ack_latency_us);
             let latency = acks.or(it.end_to_end_latency_us.as_ref());
             !it.limits.is_empty() && latency.is_none_or(|it| it.max > Some(LIMIT_US))
         };

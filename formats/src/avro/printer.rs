@@ -160,7 +160,7 @@ impl Printer<'_> {
         };
         if let Some(default) = field.exact_default.as_ref().filter(|it| !is_dropped(it)) {
             self.key("default");
-            self.value(default, Some(field.kind).filter(|_| self.style == Style::Normalized));
+            self.value(default, (self.style == Style::Normalized).then_some(field.kind));
         }
         self.text("order", field.order.as_deref());
         self.aliases(&field.aliases, "");

@@ -363,7 +363,8 @@ impl Store {
         let others = Vec::from_iter(self.namesakes(subject).filter_map(holding));
         let mut meanings = others.iter().filter_map(|it| self.registered(context_of(it.0), id));
         let first = meanings.next().map(|it| it.schema.guid());
-        if meanings.all(|it| Some(it.schema.guid()) == first) {
+        // Each context resolves the same references to schemas of its own.
+        if meanings.all(|it| Some(it.schema.guid()) == first && it.schema.references().is_empty()) {
             return Ok(others.first().copied());
         }
         let message = format!(

@@ -154,7 +154,7 @@ fn a_side_that_cannot_keep_up_is_shown_as_that_and_does_not_stall_the_comparison
     let broker = Broker::start(options.with_shards(1));
     let proxy = Proxy::start(listener, broker.address()).expect("the proxy listens");
     // The first Produce request of the run gets no response while the test lasts.
-    let (_is_over, wait) = std::sync::mpsc::channel::<()>();
+    let (_is_over, wait) = std::sync::mpsc::sync_channel::<()>(0);
     proxy.set_trap(Box::new(move || while wait.recv().is_ok() {}));
     let fixed = "--acks=all --durability=flushed --linger-ms=0 --vary=batch.size=16k";
     let targets = format!("{},{slow}", bench.broker.bootstrap());

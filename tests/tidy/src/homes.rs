@@ -139,6 +139,7 @@ const HOMES: &[(&str, &[&str])] = &[
             "tests/suites/registry/",
             "tests/suites/migration/rolling_upgrade.rs",
             "tests/suites/benchmark/bench_application/",
+            "tests/suites/benchmark/bench_guarantees.rs",
             "tools/src/cluster/plan_file.rs",
             "net/src/monitor/console/",
             "net/src/security/",
