@@ -55,7 +55,7 @@ def cpu_ms(pid: int) -> float:
     """Of all threads of a process, and of its worker."""
     children = subprocess.run(["pgrep", "-P", str(pid)], capture_output=True, check=False).stdout
     # This is the clock that clock_getcpuclockid(3) gives.
-    return sum(time.clock_gettime(~int(it) << 3 | 2) for it in [pid, *children.split()]) * 1_000
+    return sum(time.clock_gettime(~it << 3 | 2) for it in [pid, *map(int, children.split())]) * 1e3
 
 
 def subject(number: int) -> str:
