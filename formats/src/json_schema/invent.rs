@@ -20,7 +20,7 @@ use crate::{
 /// The longest string and the longest repetition that is made.
 const LENGTH_MAX: u64 = 1 << 16;
 
-/// How often a string is made anew if the look-arounds of its pattern refuse it.
+/// The attempts to generate a string that also matches the look-arounds of its pattern.
 const STRING_ATTEMPTS: usize = 20;
 
 pub(super) struct Inventor<'a, 'r> {

@@ -1,7 +1,7 @@
 //! `/dek-registry/v1/keks`: the keys with which clients encrypt fields. No KMS is called.
 //!
-//! A DEK has the permissions of its subject, and a KEK those of a subject with its name. Whoever
-//! sees a DEK also sees its KEK. Only `rewrap` replaces a DEK, because records depend on it.
+//! A DEK has the permissions of its subject, and a KEK those of a subject with its name. A user who
+//! may read a DEK may read its KEK too. Only `rewrap` replaces a DEK, because records depend on it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
