@@ -3,15 +3,14 @@
 use std::{
     collections::BTreeMap,
     path::{Path, PathBuf},
-    sync::Arc,
 };
 
 use clap::Args;
 use millrace_bench::csv_rows::Separator;
-use millrace_engine::types::lean::LeanCollect;
+use millrace_engine::{notice, text::escape_controls};
 use millrace_net::client::{
-    admin::{Admin, GroupKind, OffsetSpec},
-    group::{Committed, Offsets, Partitions},
+    admin::{Admin, GroupKind, ResetTarget},
+    group::{Offsets, Partitions},
 };
 
 use super::{
@@ -146,9 +145,7 @@ impl ResetOffsets {
                 return failed.fail(Ok(()));
             }
         } else if !self.dry_run {
-            millrace_engine::notice!(
-                "millrace: this is a dry run; add --execute to commit these offsets"
-            );
+            notice!("millrace: this is a dry run; add --execute to commit these offsets");
         }
         let printed = if self.export { self.print_csv(&plan) } else { self.print(plan) };
         unplanned.finish(failed.fail(printed))
@@ -163,10 +160,6 @@ impl ResetOffsets {
         places: &mut TargetOffsets,
         failed: &mut Gaps,
     ) {
-        let offsets: Offsets = places
-            .iter()
-            .map(|(place, offset)| (place.clone(), Committed::at(*offset)))
-            .collect_map();
         let refused = inactive_kind(admin, group, self.kind).and_then(|kind| {
             if let Some(base) = base
                 && committed(admin, group, kind)? != *base
@@ -175,10 +168,7 @@ impl ResetOffsets {
                     "its offsets have changed meanwhile; run the command again",
                 ));
             }
-            Ok(match kind {
-                GroupKind::Share => admin.alter_share_offsets(group, &offsets)?,
-                _ => admin.alter_group_offsets(group, &offsets)?,
-            })
+            Ok(admin.reset_offsets(group, kind, places)?)
         });
         match refused {
             Ok(refused) => {
@@ -237,6 +227,7 @@ impl ResetOffsets {
         bases: &mut Bases,
     ) -> Outcome<Plan> {
         let mut plan = Plan::new();
+        let target = self.target.of_flags();
         for group in groups {
             let kind = inactive_kind(admin, group, self.kind)?;
             let committed = committed(admin, group, kind)?;
@@ -247,8 +238,8 @@ impl ResetOffsets {
             } else {
                 partitions(admin, &self.topics.topic)?
             };
-            plan.insert(group.clone(), self.target.places(admin, &wanted, &committed)?);
-            if self.target.to_current || self.target.shift_by.is_some() {
+            plan.insert(group.clone(), planned(admin, &wanted, &committed, &target)?);
+            if target.is_relative() {
                 bases.insert(group.clone(), committed);
             }
         }
@@ -276,7 +267,7 @@ impl ResetOffsets {
         }
         for row in skipped {
             let file = path.display();
-            millrace_engine::notice!(
+            notice!(
                 "millrace: {file}:{}: skipping {row}, which is not among the selected groups and \
                  topics",
                 row.line
@@ -285,11 +276,8 @@ impl ResetOffsets {
         for (group, places) in &mut plan {
             inactive_kind(admin, group, self.kind)?;
             let wanted = places.keys().cloned().collect();
-            let first = listed(admin, &wanted, OffsetSpec::Earliest)?;
-            let last = listed(admin, &wanted, OffsetSpec::Latest)?;
-            for (place, offset) in places {
-                *offset = within(place, *offset, first[place], last[place]);
-            }
+            let target = ResetTarget::Offsets(std::mem::take(places));
+            *places = planned(admin, &wanted, &Offsets::new(), &target)?;
         }
         Ok(plan)
     }
@@ -314,84 +302,28 @@ fn inactive_kind(admin: &mut Admin, group: &str, choice: KindChoice) -> Outcome<
 }
 
 impl Target {
-    fn places(
-        &self,
-        admin: &mut Admin,
-        wanted: &Partitions,
-        committed: &Offsets,
-    ) -> Outcome<TargetOffsets> {
-        if self.to_earliest {
-            return listed(admin, wanted, OffsetSpec::Earliest);
-        }
-        let since_ms =
-            self.to_datetime.or(self.by_duration.map(|ago_ms| (now_ms() - ago_ms).max(0)));
-        let at = |place: &(Arc<str>, i32)| committed.get(place).map(|it| it.offset);
-        if self.to_current {
-            // A partition with a committed offset needs no leader.
-            let unread = wanted.iter().filter(|place| at(place).is_none()).cloned().collect();
-            let mut places = listed(admin, &unread, OffsetSpec::Latest)?;
-            places.extend(wanted.iter().filter_map(|place| Some((place.clone(), at(place)?))));
-            return Ok(places);
-        }
-        let last = listed(admin, wanted, OffsetSpec::Latest)?;
-        if let Some(since_ms) = since_ms {
-            let mut found = listed(admin, wanted, OffsetSpec::Timestamp(since_ms))?;
-            for (place, offset) in found.iter_mut().filter(|(_, offset)| **offset < 0) {
-                // No record is that late.
-                *offset = last[place];
-            }
-            return Ok(found);
-        }
-        if self.to_latest {
-            return Ok(last);
-        }
-        let first = listed(admin, wanted, OffsetSpec::Earliest)?;
-        let mut places = TargetOffsets::new();
-        for place in wanted {
-            let target = match (self.to_offset, self.shift_by) {
-                (Some(offset), _) => offset,
-                (None, shift) => {
-                    let offset = at(place).ok_or_else(|| {
-                        let (topic, partition) = place;
-                        Failure::line(format!(
-                            "--shift-by: {topic}-{partition} has no committed offset to shift"
-                        ))
-                    })?;
-                    offset.saturating_add(shift.unwrap_or(0))
-                }
-            };
-            places.insert(place.clone(), within(place, target, first[place], last[place]));
-        }
-        Ok(places)
+    fn of_flags(&self) -> ResetTarget {
+        let ago = self.by_duration.map(|ago_ms| (now_ms() - ago_ms).max(0));
+        let targets = [
+            self.to_earliest.then_some(ResetTarget::Earliest),
+            self.to_latest.then_some(ResetTarget::Latest),
+            self.to_offset.map(ResetTarget::Offset),
+            self.shift_by.map(ResetTarget::ShiftBy),
+            self.to_datetime.or(ago).map(ResetTarget::Time),
+        ];
+        targets.into_iter().flatten().next().unwrap_or(ResetTarget::Current)
     }
 }
 
-/// The nearest offset of the log, which is said where it is another.
-fn within((topic, partition): &(Arc<str>, i32), target: i64, first: i64, last: i64) -> i64 {
-    let offset = target.min(last).max(first);
-    if offset != target {
-        millrace_engine::notice!(
-            "millrace: {topic}-{partition}: offset {target} is outside the range {first} to \
-             {last}; using {offset}"
-        );
-    }
-    offset
-}
-
-fn listed(admin: &mut Admin, wanted: &Partitions, spec: OffsetSpec) -> Outcome<TargetOffsets> {
-    let mut offsets = TargetOffsets::new();
-    let mut gaps = Gaps::default();
-    for (place, result) in admin.wait_for_offsets_of(wanted, spec)? {
-        match result {
-            Ok(found) => offsets.extend([(place, found.offset)]),
-            Err(error) => gaps.add_partition(&place, error),
-        }
-    }
-    gaps.fail(Ok(()))?;
-    match wanted.iter().find(|place| !offsets.contains_key(*place)) {
-        None => Ok(offsets),
-        Some((topic, partition)) => {
-            Err(Failure::line(format!("the broker returned no offset for {topic}-{partition}")))
-        }
-    }
+/// The new offsets. Each target outside its log is named on standard error.
+fn planned(
+    admin: &mut Admin,
+    wanted: &Partitions,
+    committed: &Offsets,
+    target: &ResetTarget,
+) -> Outcome<TargetOffsets> {
+    let plan = admin.plan_reset(wanted, committed, target);
+    let plan = plan.map_err(|error| Failure::line(escape_controls(&error.to_string())))?;
+    plan.notes.values().for_each(|note| notice!("millrace: {note}"));
+    Ok(plan.offsets)
 }

@@ -30,6 +30,7 @@ mod quorum;
 mod quotas;
 mod reassignments;
 mod records;
+mod reset;
 mod topics;
 mod transactions;
 mod users;
@@ -80,6 +81,7 @@ pub use quotas::{ClientQuotas, QuotaEntity, QuotaKind, QuotaName};
 pub use reassignments::{Reassignment, Reassignments};
 pub use records::{End, ListedOffset, ListedOffsets, OffsetSpec, PartitionOffsets};
 pub(super) use records::{list_offset, offsets_at_leaders};
+pub use reset::{ResetPlan, ResetTarget};
 pub use topics::{NewTopic, TopicCreated};
 pub use transactions::{
     PartitionProducers, ProducerState, TransactionDescription, TransactionFilter,
