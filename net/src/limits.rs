@@ -311,6 +311,12 @@ pub(crate) const METRICS_CLIENTS: usize = 16;
 /// Longest life of such a connection: as long as Prometheus waits by default.
 pub(crate) const METRICS_DEADLINE: Duration = Duration::from_secs(10);
 
+/// How much longer the connection of a POST request lives while a worker owes its response.
+pub(crate) const METRICS_POST_DEADLINE: Duration = Duration::from_secs(50);
+
+/// The longest body of such a request, in bytes.
+pub(crate) const METRICS_BODY_BYTES: usize = 1 << 20;
+
 /// Longest request for that page, in bytes.
 pub(crate) const METRICS_REQUEST_BYTES: usize = 8 << 10;
 
@@ -394,6 +400,12 @@ pub(crate) const CONSOLE_QUEUE: usize = 8;
 
 /// The timeout of each call that such a thread makes.
 pub(crate) const CONSOLE_CALL_TIMEOUT_MS: u64 = 2_000;
+
+/// The same for a call that previews or applies a change.
+pub(crate) const CONSOLE_CHANGE_CALL_TIMEOUT_MS: u64 = 15_000;
+
+/// Changes that wait for the one thread that applies them.
+pub(crate) const CONSOLE_CHANGES_QUEUE: usize = 4;
 
 /// Such a thread replaces its connections and cached metadata after this long, or just drops them.
 pub(crate) const CONSOLE_CLIENT_LIFETIME: Duration = Duration::from_secs(60);

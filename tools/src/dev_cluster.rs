@@ -52,6 +52,9 @@ pub(crate) struct DevCluster {
     /// Directory for the nodes' settings, logs and data; a later run continues with it
     #[arg(long, value_name = "DIR", default_value = "millrace-cluster")]
     data_dir: PathBuf,
+    /// Let the console change things, such as offsets and topics, and turn the audit log on
+    #[arg(long)]
+    console_changes: bool,
     /// Override one setting of every node; may be repeated
     #[arg(long, value_name = "NAME=VALUE")]
     set: Vec<String>,
@@ -133,6 +136,7 @@ impl DevCluster {
             "millrace.spin.us=0".to_owned(),
         ];
         lines.extend(registry.map(|address| format!("{REGISTRY}={address}")));
+        lines.extend(self.console_changes.then(|| "millrace.console.changes.enable=true".into()));
         let name = |line: &str| line.split('=').next().unwrap_or_default().trim().to_owned();
         lines.retain(|line| self.set.iter().all(|given| name(given) != name(line)));
         // A console that has been moved may be open to other hosts.

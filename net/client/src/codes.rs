@@ -209,6 +209,19 @@ impl ClientError {
         self.code() == ErrorCode::PolicyViolation
     }
 
+    /// Whether a change that has failed with this error may have been applied.
+    #[must_use]
+    pub fn is_in_doubt(&self) -> bool {
+        matches!(self.kind(), Kind::TimedOut | Kind::Unreachable)
+            || matches!(
+                self.code(),
+                ErrorCode::RequestTimedOut
+                    | ErrorCode::NetworkException
+                    | ErrorCode::NotController
+                    | ErrorCode::CoordinatorNotAvailable
+            )
+    }
+
     /// Whether a retry may succeed. This is true for retriable error codes, timeouts and connection
     /// failures.
     #[must_use]

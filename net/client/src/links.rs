@@ -69,6 +69,8 @@ pub struct Links {
     open: HashMap<i32, Link>,
     on_long_retry: Option<fn(&ClientError)>,
     routes: HashMap<String, String>,
+    /// Whether a call is retried after an error that leaves its effect in doubt.
+    pub(super) repeats_requests: bool,
 }
 
 impl Links {
@@ -89,6 +91,7 @@ impl Links {
             open,
             on_long_retry: None,
             routes: HashMap::new(),
+            repeats_requests: true,
         }
     }
 
@@ -306,6 +309,7 @@ impl Links {
         let mut told = self.on_long_retry;
         loop {
             match attempt(self) {
+                Err(error) if !self.repeats_requests && error.is_in_doubt() => return Err(error),
                 Err(error) if error.is_retriable() => {
                     if backoff.is_longest()
                         && let Some(told) = told.take()

@@ -1,19 +1,19 @@
 //! Requests and responses as a [`Site`] sees them, and their translation from and to hyper's.
 
-use std::{borrow::Cow, net::IpAddr};
+use std::{borrow::Cow, convert::Infallible, net::IpAddr, sync::atomic::{AtomicBool, Ordering}};
 
-use http_body_util::Full;
+use http_body_util::{BodyExt, Full, Limited};
 pub(crate) use hyper::StatusCode as Status;
 use hyper::{
-    Method,
-    body::Bytes,
-    header::{self, HeaderName, HeaderValue},
+    HeaderMap, Method,
+    body::{Bytes, Incoming},
+    header::{HeaderName, HeaderValue},
 };
 use percent_encoding::percent_decode_str;
 use tokio::sync::oneshot;
 
 use super::Site;
-use crate::security::http_login::Credentials;
+use crate::{limits::METRICS_BODY_BYTES, security::http_login::Credentials};
 
 /// A page may load scripts, styles and data only from this server, and may not turn text into HTML.
 const CONTENT_SECURITY_POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; \
@@ -56,7 +56,7 @@ pub(crate) fn is_local_name(host: &str) -> bool {
         || name.trim_matches(['[', ']']).parse::<IpAddr>().is_ok()
 }
 
-/// A GET or HEAD request.
+/// A GET or HEAD request, or a POST request of the site's own scripts.
 pub(crate) struct Request<'a> {
     path: &'a str,
     query: &'a str,
@@ -64,6 +64,7 @@ pub(crate) struct Request<'a> {
     authorization: &'a str,
     is_from_own_script: bool,
     client: &'a Client,
+    body: Option<Bytes>,
 }
 
 impl Request<'_> {
@@ -78,6 +79,16 @@ impl Request<'_> {
     /// The `Authorization` header, or else the client's certificate.
     pub(crate) fn credentials(&self) -> Option<Credentials<'_>> {
         Credentials::of(self.authorization, self.client.user())
+    }
+
+    /// Whether the credentials are a password or a token.
+    pub(crate) fn has_authorization(&self) -> bool {
+        Credentials::of(self.authorization, None).is_some()
+    }
+
+    /// The JSON of a POST request.
+    pub(crate) fn body(&self) -> Option<Bytes> {
+        self.body.clone()
     }
 
     /// The `Host` header; empty if there is none.
@@ -143,7 +154,7 @@ impl Reply {
         (Promise(sender), Self::Later(receiver))
     }
 
-    pub(super) async fn response(self) -> Response {
+    async fn response(self) -> Response {
         match self {
             Self::Now(response) => response,
             Self::Later(receiver) => receiver.await.unwrap_or_else(|_| {
@@ -170,26 +181,59 @@ impl Promise {
     }
 }
 
-pub(super) fn ask<B>(site: &dyn Site, client: &Client, request: &hyper::Request<B>) -> Reply {
-    match *request.method() {
-        Method::GET | Method::HEAD => {
-            let [host, authorization] = [header::HOST, header::AUTHORIZATION].map(|name| {
-                request.headers().get(name).and_then(|it| it.to_str().ok()).unwrap_or_default()
-            });
-            let (path, query) = (request.uri().path(), request.uri().query().unwrap_or(""));
-            let is_from_own_script = request.headers().contains_key("x-requested-with");
-            site.respond(&Request { path, query, host, authorization, is_from_own_script, client })
-        }
-        _ => Response::line(Status::METHOD_NOT_ALLOWED, "Only GET and HEAD are served.").into(),
-    }
+/// Asks `site`, and sets `hold` if it queues a POST request.
+pub(super) async fn answer(
+    site: &dyn Site,
+    client: &Client,
+    request: hyper::Request<Incoming>,
+    hold: &AtomicBool,
+) -> Result<hyper::Response<Full<Bytes>>, Infallible> {
+    let (head, body) = request.into_parts();
+    let (path, query) = (head.uri.path(), head.uri.query().unwrap_or(""));
+    let is_from_own_script = head.headers.contains_key("x-requested-with");
+    let body = match head.method {
+        Method::GET | Method::HEAD => Ok(None),
+        Method::POST if site.takes_post(path) => read_json(&head.headers, body).await.map(Some),
+        _ => Err(Response::line(Status::METHOD_NOT_ALLOWED, "Only GET and HEAD are served.")),
+    };
+    let reply = body.map_or_else(Reply::Now, |body| {
+        let [host, authorization] = ["host", "authorization"].map(|it| text(&head.headers, it));
+        site.respond(&Request { path, query, host, authorization, is_from_own_script, client, body })
+    });
+    hold.store(head.method == Method::POST && matches!(reply, Reply::Later(_)), Ordering::Relaxed);
+    Ok(encode(reply.response().await, is_from_own_script))
 }
 
-pub(super) fn encode(response: Response) -> hyper::Response<Full<Bytes>> {
+fn text<'a>(headers: &'a HeaderMap, name: &str) -> &'a str {
+    headers.get(name).and_then(|it| it.to_str().ok()).unwrap_or_default()
+}
+
+/// The body of a POST request, unless a page of another origin can have sent it. Such a page can
+/// set neither of the two headers without a preflight request, and cannot forge `Sec-Fetch-Site`.
+async fn read_json(headers: &HeaderMap, body: Incoming) -> Result<Bytes, Response> {
+    let media_type = text(headers, "content-type").split(';').next().unwrap_or_default();
+    if !media_type.trim().eq_ignore_ascii_case("application/json")
+        || !headers.contains_key("x-requested-with")
+        || headers.get("sec-fetch-site").is_some_and(|it| it != "same-origin")
+    {
+        let line = "A change needs JSON and an X-Requested-With header from the console's own page.";
+        return Err(Response::line(Status::FORBIDDEN, line));
+    }
+    let collected = Limited::new(body, METRICS_BODY_BYTES).collect().await;
+    collected.map(http_body_util::Collected::to_bytes).map_err(|_| {
+        let line = format!("The request is incomplete, or longer than {METRICS_BODY_BYTES} bytes.");
+        Response::line(Status::PAYLOAD_TOO_LARGE, &line)
+    })
+}
+
+/// The page has its own form for signing in, so its scripts get no challenge. A browser would ask
+/// for the password itself, and keep it.
+fn encode(response: Response, is_for_own_script: bool) -> hyper::Response<Full<Bytes>> {
     let Response { status, content_type, body } = response;
     let mut response = hyper::Response::new(Full::from(body));
     *response.status_mut() = status;
     let challenge = ("www-authenticate", "Basic realm=\"Millrace\", charset=\"UTF-8\"");
-    let challenge = (status == Status::UNAUTHORIZED).then_some(challenge);
+    let challenge = (status == Status::UNAUTHORIZED && !is_for_own_script).then_some(challenge);
     let disposition = (content_type == ATTACHMENT).then_some(("content-disposition", "attachment"));
     let own = [("content-type", content_type)].into_iter().chain(challenge).chain(disposition);
     for (name, value) in HEADERS.into_iter().chain(own) {

@@ -1,18 +1,21 @@
 //! The HTTP server of the metrics listener: hyper on one thread of its own, off the shards.
 //!
-//! It serves GET and HEAD, one request per connection, and does not know what the pages mean.
+//! It serves one request per connection, and does not know what the pages mean.
 //! Invariant: clients hold a bounded number of connections and bytes for a bounded time, and the
-//! oldest gives way to a new one, so silent clients keep no scraper out.
+//! oldest gives way to a new one, so silent clients keep no scraper out. Only a POST request that
+//! the site has queued does not give way, and the site's queues bound those.
 
 mod listener;
 mod message;
 
 use std::{
     collections::VecDeque,
-    convert::Infallible,
     io,
     net::{IpAddr, SocketAddr, TcpListener},
-    sync::Arc,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
     time::Duration,
 };
 
@@ -26,14 +29,19 @@ pub(crate) use self::{
     message::{Client, Reply, Request, Response, Status, is_local_name},
 };
 use crate::limits::{
-    METRICS_CLIENTS, METRICS_DEADLINE, METRICS_HEADERS, METRICS_REQUEST_BYTES, REPORT_INTERVAL,
+    METRICS_CLIENTS, METRICS_DEADLINE, METRICS_HEADERS, METRICS_POST_DEADLINE, METRICS_REQUEST_BYTES, REPORT_INTERVAL,
 };
 use crate::security::{audit, tls, transport::Transport};
 
-/// The pages of a server. Both methods run on its only thread, so they must not wait.
+/// The pages of a server. Its methods run on its only thread, so they must not wait.
 pub(crate) trait Site: Send + Sync {
-    /// The response to a GET request. Work that waits belongs behind [`Reply::later`].
+    /// The response to a request. Work that waits belongs behind [`Reply::later`].
     fn respond(&self, request: &Request<'_>) -> Reply;
+
+    /// Whether the site's own scripts may POST JSON to `path`.
+    fn takes_post(&self, _path: &str) -> bool {
+        false
+    }
 
     /// Called every [`REPORT_INTERVAL`].
     fn tick(&self) {}
@@ -60,19 +68,27 @@ impl Server {
         timeout: Duration,
     ) -> io::Result<Self> {
         let ticking = tick(site.clone());
-        let mut clients = VecDeque::<JoinHandle<_>>::new();
+        let mut clients = VecDeque::<(JoinHandle<()>, Arc<AtomicBool>)>::new();
         let accept = move |stream, address| {
-            clients.retain(|client| !client.is_finished());
+            clients.retain(|(task, is_held)| !task.is_finished() && !is_held.load(Ordering::Relaxed));
             let surplus = (clients.len() + 1).saturating_sub(METRICS_CLIENTS);
-            clients.drain(..surplus).for_each(|oldest| oldest.abort());
+            clients.drain(..surplus).for_each(|(oldest, _)| oldest.abort());
             let opening = open(stream, address, tls.clone(), METRICS_LISTENER);
             let site = site.clone();
-            let serving = Box::pin(async move {
-                if let Some((stream, client)) = opening.await {
-                    serve(stream, client, site).await;
+            let is_held = Arc::new(AtomicBool::new(false));
+            let hold = is_held.clone();
+            let task = tokio::spawn(async move {
+                let mut serving = Box::pin(async {
+                    if let Some((stream, client)) = opening.await {
+                        serve(stream, &client, &*site, &hold).await;
+                    }
+                });
+                let is_late = time::timeout(timeout, &mut serving).await.is_err();
+                if is_late && hold.load(Ordering::Relaxed) {
+                    let _ends_either_way = time::timeout(METRICS_POST_DEADLINE, serving).await;
                 }
             });
-            clients.push_back(tokio::spawn(time::timeout(timeout, serving)));
+            clients.push_back((task, is_held));
         };
         Listener::start("metrics", listener, ticking, accept).map(Self)
     }
@@ -114,10 +130,10 @@ pub(crate) async fn open(
     Some((stream, Client { address, user }))
 }
 
-async fn serve(stream: Transport, client: Client, site: Arc<dyn Site>) {
-    let service = service_fn(move |request| {
-        let reply = message::ask(&*site, &client, &request);
-        async { Ok::<_, Infallible>(message::encode(reply.response().await)) }
+/// Sets `hold` if the site queues a POST request.
+async fn serve(stream: Transport, client: &Client, site: &dyn Site, hold: &AtomicBool) {
+    let service = service_fn(|request| {
+        message::answer(site, client, request, hold)
     });
     let connection = http1::Builder::new()
         .keep_alive(false)

@@ -343,8 +343,8 @@ impl Running {
         let socket = sockets::bind_metrics(config)?;
         let address = socket.as_ref().and_then(|socket| socket.local_addr().ok());
         security.warn_about_listeners(&addresses, address);
-        let monitor =
-            Arc::new(Monitor::new(config.clone(), security.clone(), health.to_vec(), address));
+        let monitor = Monitor::new(config.clone(), security.clone(), health.to_vec(), address);
+        let monitor = Arc::new(monitor.map_err(|why| Error::new(Kind::Invalid, why))?);
         let metrics = socket
             .map(|socket| admin::Server::start(socket, security.metrics_tls(), monitor.clone()))
             .transpose();

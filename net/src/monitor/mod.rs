@@ -78,15 +78,16 @@ pub(crate) struct Monitor {
 }
 
 impl Monitor {
-    /// A node that is starting. `listener` is the address of its metrics listener.
+    /// A node that is starting. `listener` is the address of its metrics listener. Fails if the
+    /// settings would let the console make changes unsafely.
     pub(crate) fn new(
         config: Arc<BrokerConfig>,
         security: Arc<NodeSecurity>,
         disks: Vec<DiskHealth>,
         listener: Option<SocketAddr>,
-    ) -> Self {
-        Self {
-            console: Console::new(&config, listener),
+    ) -> Result<Self, String> {
+        Ok(Self {
+            console: Console::new(&config, &security, listener)?,
             collector: Mutex::new(Collector::new(config.metrics.topics_max)),
             metadata: Arc::new(MetadataWatch::new(security.metadata().clone())),
             config,
@@ -99,7 +100,7 @@ impl Monitor {
             logins: Mutex::new(HttpLogins::new(METRICS_LISTENER)),
             has_started: AtomicBool::new(false),
             is_stopping: AtomicBool::new(false),
-        }
+        })
     }
 
     /// Where the node's images are to be published.
@@ -128,7 +129,7 @@ impl Monitor {
         }
         let index = self.config.inter_broker_index();
         let client = match self.security.own_client(index) {
-            Ok(it) => OwnClient::new(&self.config, addresses[index], shards, it),
+            Ok(it) => OwnClient::new(&self.config, index, addresses[index], shards, it),
             Err(why) => {
                 millrace_engine::notice!("millrace: consumer lag is not measured: {why}");
                 self.console.set_unconnected(&why);
@@ -139,7 +140,7 @@ impl Monitor {
             let watch = LagWatch::start(&client, interval_ms, self.metadata())?;
             self.lag.get_or_init(|| watch);
         }
-        self.console.connect(client);
+        self.console.connect(client, addresses, shards);
         Ok(())
     }
 
@@ -160,10 +161,11 @@ impl Monitor {
     }
 
     /// Without an authorizer, only private views need a login, and only if Kafka clients need one.
-    fn needs_login(&self, path: &str) -> bool {
+    fn needs_login(&self, request: &Request<'_>) -> bool {
+        let path = request.path();
         match self.config.security.authorizer {
-            Some(_) => !matches!(path, "/livez" | "/readyz"),
-            None => self.console.is_private(path) && self.security.authenticates_clients(),
+            Some(_) => !matches!(path, "/livez" | "/readyz") && !Console::is_file(path),
+            None => self.console.needs_login(request) && self.security.authenticates_clients(),
         }
     }
 
@@ -234,7 +236,7 @@ impl Site for Monitor {
         let (shared_image, mut collector) = (self.metadata.image(), lock(&self.collector));
         let image = shared_image.as_deref();
         let log_in = || self.log_in(image, request);
-        let user = match self.needs_login(request.path()).then(log_in).transpose() {
+        let user = match self.needs_login(request).then(log_in).transpose() {
             Ok(user) => user,
             Err(refusal) => return refusal.into(),
         };
@@ -249,6 +251,10 @@ impl Site for Monitor {
             },
             _ => self.console.respond(request, &self.view(image, &collector), viewer),
         }
+    }
+
+    fn takes_post(&self, path: &str) -> bool {
+        Console::takes_post(path)
     }
 
     fn tick(&self) {

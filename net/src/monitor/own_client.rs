@@ -9,7 +9,7 @@ use millrace_engine::config::{BrokerConfig, address_text};
 
 use crate::client::{config::ClientConfig, links::Links, security::ClientSecurity};
 
-/// The node's inter-broker listener, and its own login there.
+/// One of the node's client listeners, and its own login there.
 #[derive(Clone)]
 pub(super) struct OwnClient {
     advertised_host: String,
@@ -22,14 +22,15 @@ pub(super) struct OwnClient {
 }
 
 impl OwnClient {
-    /// A client of the inter-broker listener, whose first port is at `bound`.
+    /// A client of the listener with this index, whose first port is at `bound`.
     pub(super) fn new(
         config: &BrokerConfig,
+        index: usize,
         bound: SocketAddr,
         shards: usize,
         security: ClientSecurity,
     ) -> Self {
-        let listener = &config.listeners[config.inter_broker_index()];
+        let listener = &config.listeners[index];
         let port = Some(listener.advertised_port).filter(|it| *it != 0);
         Self {
             advertised_host: listener.advertised_host.clone(),
@@ -43,15 +44,24 @@ impl OwnClient {
 
     /// The connections of a client that gives up each call after `timeout_ms`. This may block.
     pub(super) fn links(&self, client_id: &str, timeout_ms: u64) -> Links {
-        let (advertised, ip) = (|port| address_text(&self.advertised_host, port), self.local_ip());
-        let mut config = ClientConfig::new(advertised(self.advertised_port));
+        self.links_with(self.config(client_id, timeout_ms), &self.security)
+    }
+
+    pub(super) fn config(&self, client_id: &str, timeout_ms: u64) -> ClientConfig {
+        let mut config = ClientConfig::new(address_text(&self.advertised_host, self.advertised_port));
         client_id.clone_into(&mut config.client_id);
         config.request_timeout_ms = timeout_ms;
         config.connection_setup_timeout_ms = timeout_ms;
         config.default_api_timeout_ms = timeout_ms;
+        config
+    }
+
+    /// As [`OwnClient::links`], with another's login.
+    pub(super) fn links_with(&self, config: ClientConfig, security: &ClientSecurity) -> Links {
+        let (advertised, ip) = (|port| address_text(&self.advertised_host, port), self.local_ip());
         let ports = (self.advertised_port..=u16::MAX).zip(self.bound.port()..=u16::MAX);
         let route = |(outer, inner)| (advertised(outer), SocketAddr::new(ip, inner).to_string());
-        Links::secured(config, &self.security)
+        Links::secured(config, security)
             .with_routes(ports.take(self.ports).map(route).collect())
     }
 

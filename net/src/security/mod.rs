@@ -6,6 +6,7 @@
 //! | `key_set`, `token_key` | An OAuth provider's keys |
 //! | `listener`, `node`, `reload` | What a node loads at startup |
 //! | `peers`, `link`, `node_users` | The peer port, one kind of its links, and their passwords |
+//! | `http_login`, `user_listener` | Logins over HTTP, and the same logins on a client listener |
 //! | `metadata` | The newest metadata, for the logins of nodes |
 //! | `login`, `admission`, `audit` | The state, the budget and the log of logins |
 //!
@@ -26,6 +27,7 @@ mod reload;
 pub mod sasl;
 pub mod scram;
 mod token_key;
+mod user_listener;
 
 pub use millrace_client::security::{
     ClientSecurity, Result, Settings, certificate, endpoint, http_client, jaas, keystore, lock,
@@ -41,4 +43,5 @@ pub(crate) use self::{
     node::NodeSecurity,
     node_users::NodeUsers,
     peers::PeerSecurity,
+    user_listener::UserListener,
 };

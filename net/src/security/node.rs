@@ -15,7 +15,7 @@ use millrace_engine::{
 };
 
 use super::{
-    ClientSecurity, LatestImage, ListenerSecurity, PeerSecurity, Result, Settings,
+    ClientSecurity, LatestImage, ListenerSecurity, PeerSecurity, Result, Settings, UserListener,
     jaas::JaasFile,
     listener::{UNAUTHENTICATED, UNENCRYPTED},
     reload::Reloader,
@@ -163,6 +163,17 @@ impl NodeSecurity {
         };
         client.tls_context().map_or(Ok(()), |tls| self.reloader.watch(None, tls))?;
         Ok(client)
+    }
+
+    /// How the console connects to the client listener with this index, on any broker.
+    pub(crate) fn user_listener(&self, index: usize) -> Result<UserListener> {
+        let (listener, protocol) = (self.listeners[index].clone(), self.config.listeners[index].protocol);
+        let settings = self.settings(listener.name(), protocol);
+        let without_sasl =
+            if protocol.has_tls() { SecurityProtocol::Ssl } else { SecurityProtocol::Plaintext };
+        let transport = ClientSecurity::load(without_sasl, INTER_BROKER_MECHANISM, &settings)?;
+        transport.tls_context().map_or(Ok(()), |tls| self.reloader.watch(None, tls))?;
+        Ok(UserListener { index, listener, transport })
     }
 
     pub(super) fn config(&self) -> &Arc<BrokerConfig> {

@@ -357,6 +357,12 @@ impl BrokerConfig {
         Reader(&self.settings).text("millrace.io.backend").unwrap_or_default()
     }
 
+    /// `millrace.console.listener.name`.
+    #[must_use]
+    pub fn console_listener_name(&self) -> Option<String> {
+        Reader(&self.settings).text("millrace.console.listener.name").filter(|it| !it.is_empty())
+    }
+
     /// `millrace.console.records.enable`.
     #[must_use]
     pub fn console_shows_records(&self) -> bool {

@@ -7,7 +7,7 @@ use std::time::Instant;
 
 use super::Admin;
 use crate::{
-    error::{ClientError, Kind, Result},
+    error::{ClientError, Result},
     links::Links,
     wire::ErrorCode,
 };
@@ -19,16 +19,7 @@ pub(super) struct Doubt(bool);
 impl Doubt {
     /// Notes the result of sending the change. Lookups before it must not come through here.
     pub(super) fn note<T>(&mut self, result: Result<T>) -> Result<T> {
-        self.0 |= result.as_ref().is_err_and(|error| {
-            matches!(error.kind(), Kind::TimedOut | Kind::Unreachable)
-                || matches!(
-                    error.code(),
-                    ErrorCode::RequestTimedOut
-                        | ErrorCode::NetworkException
-                        | ErrorCode::NotController
-                        | ErrorCode::CoordinatorNotAvailable
-                )
-        });
+        self.0 |= result.as_ref().is_err_and(ClientError::is_in_doubt);
         result
     }
 

@@ -142,6 +142,12 @@ impl Admin {
         self.links.on_long_retry(told);
     }
 
+    /// From now on, a call fails at the first error that [leaves its effect in
+    /// doubt](ClientError::is_in_doubt).
+    pub fn never_repeat_requests(&mut self) {
+        self.links.repeats_requests = false;
+    }
+
     /// Fetches metadata for `topics`, or for all topics with `None`.
     ///
     /// # Errors

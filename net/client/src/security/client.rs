@@ -82,6 +82,13 @@ impl ClientSecurity {
         Ok(Self { tls: tls.transpose()?, sasl: Some(Arc::new(Credentials::for_lag(login))) })
     }
 
+    /// The same TLS settings with another login.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_login(&self, credentials: Credentials) -> Self {
+        Self { tls: self.tls.clone(), sasl: Some(Arc::new(credentials)) }
+    }
+
     /// Whether connections are encrypted.
     #[must_use]
     pub fn has_tls(&self) -> bool {

@@ -12,6 +12,8 @@ const FILES: &[(&str, &str)] = files![
     "console.css",
     "icon.svg",
     "api.js",
+    "change.css",
+    "change.js",
     "charts.js",
     "console.js",
     "contents.js",
@@ -23,7 +25,9 @@ const FILES: &[(&str, &str)] = files![
     "reader.js",
     "record-table.js",
     "records.js",
+    "reset.js",
     "schemas.js",
+    "session.js",
     "shards.js",
     "units.js",
 ];

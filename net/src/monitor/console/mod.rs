@@ -1,4 +1,4 @@
-//! The read-only web console: static files, and the JSON that they poll.
+//! The web console: static files, and the JSON that they poll.
 //!
 //! | part | contents |
 //! |---|---|
@@ -7,10 +7,12 @@
 //! | `overview`, `shards`, `tables`, `metadata`, `schemas` | answers from this node's own state |
 //! | `workers` | the threads that ask the cluster |
 //! | `records`, `group`, `transactions`, `traffic` | answers that need those threads |
+//! | `changes` | previews and changes, as the signed-in user |
 //!
 //! Names and records reach the page only as JSON strings, and the scripts only set them as text.
 
 mod access;
+mod changes;
 mod files;
 mod group;
 mod metadata;
@@ -25,7 +27,7 @@ mod transactions;
 mod viewer;
 mod workers;
 
-use std::{net::SocketAddr, sync::OnceLock};
+use std::{net::SocketAddr, sync::{Arc, OnceLock}};
 
 use millrace_engine::config::BrokerConfig;
 use serde_json::Value;
@@ -33,6 +35,7 @@ use serde_json::Value;
 pub(super) use self::viewer::Viewer;
 use self::{
     access::Access,
+    changes::{APPLY, Changes, PREVIEW},
     refusal::{Refusal, Result},
     traffic::TrafficWatch,
     workers::Workers,
@@ -41,13 +44,16 @@ use super::{own_client::OwnClient, view::View};
 use crate::{
     admin::{Reply, Request, Response, is_local_name},
     client::admin::Admin,
+    limits::{CONSOLE_QUEUE, CONSOLE_WORKERS},
     registry::Browser,
+    security::NodeSecurity,
 };
 
 const ACLS: &str = "/console/acls";
 const GROUP: &str = "/console/group";
 const SCHEMA: &str = "/console/schema";
 const SCHEMAS: &str = "/console/schemas";
+const SESSION: &str = "/console/session";
 const SETTINGS: &str = "/console/settings";
 const SHARDS: &str = "/console/shards";
 const SUBSCRIPTIONS: &str = "/console/subscriptions";
@@ -65,15 +71,23 @@ pub(super) struct Console {
     is_broker: bool,
     /// It is set once the node serves clients. The error says why it cannot be a client itself.
     workers: OnceLock<std::result::Result<Workers, String>>,
+    changes: Changes,
     traffic: TrafficWatch,
     registry: OnceLock<Browser>,
 }
 
 impl Console {
-    /// `listener` is the address of the metrics listener.
-    pub(super) fn new(config: &BrokerConfig, listener: Option<SocketAddr>) -> Self {
-        Self {
-            access: Access::new(config.metrics.console, listener),
+    /// `listener` is the address of the metrics listener. Fails if it is unsafe for changes.
+    pub(super) fn new(
+        config: &Arc<BrokerConfig>,
+        security: &NodeSecurity,
+        listener: Option<SocketAddr>,
+    ) -> std::result::Result<Self, String> {
+        let access = Access::new(config.metrics.console, listener);
+        let served = listener.filter(|_| access != Access::Nobody && config.cluster.is_broker);
+        Ok(Self {
+            access,
+            changes: Changes::new(config, security, served)?,
             has_local_metrics: config.metrics.console != Some(true)
                 && Access::new(None, listener) == Access::Local,
             shows_records: config.console_shows_records(),
@@ -81,15 +95,33 @@ impl Console {
             workers: OnceLock::new(),
             traffic: TrafficWatch::default(),
             registry: OnceLock::new(),
-        }
+        })
     }
 
     pub(super) fn is_on(&self) -> bool {
         self.access != Access::Nobody
     }
 
+    /// Whether `path` is a file of the page, which is the same on every node and needs no login.
+    pub(super) fn is_file(path: &str) -> bool {
+        files::find(path).is_some()
+    }
+
+    pub(super) fn takes_post(path: &str) -> bool {
+        matches!(path, PREVIEW | APPLY)
+    }
+
+    /// Whether a request needs a login on a node that has logins but no authorizer.
+    pub(super) fn needs_login(&self, request: &Request<'_>) -> bool {
+        match request.path() {
+            SESSION => request.has_authorization(),
+            PREVIEW | APPLY => self.changes.needs_login(),
+            path => self.is_private(path),
+        }
+    }
+
     /// Whether `path` reveals more than names, states and figures.
-    pub(super) fn is_private(&self, path: &str) -> bool {
+    fn is_private(&self, path: &str) -> bool {
         match path {
             ACLS | GROUP | SCHEMA | SCHEMAS | SETTINGS | SHARDS | SUBSCRIPTIONS | TRANSACTIONS => {
                 self.is_on()
@@ -120,9 +152,10 @@ impl Console {
         checked.err().map(Response::from)
     }
 
-    /// The node serves clients, and can be one.
-    pub(super) fn connect(&self, client: OwnClient) {
-        self.workers.get_or_init(|| Ok(Workers::new(client)));
+    /// The node's `shards` serve clients at `addresses`, and it can be a client itself.
+    pub(super) fn connect(&self, client: OwnClient, addresses: &[SocketAddr], shards: usize) {
+        self.changes.connect(&client, addresses, shards);
+        self.workers.get_or_init(|| Ok(Workers::new(client, CONSOLE_WORKERS, CONSOLE_QUEUE)));
     }
 
     pub(super) fn registry(&self) -> Option<&Browser> {
@@ -191,6 +224,11 @@ impl Console {
         };
         let (name, page) = name_and_page(request);
         let json = match request.path() {
+            SESSION => Ok(self.changes.session(request, &admitted()?)),
+            PREVIEW | APPLY => {
+                let reading = (self.workers()?, self.shows_records);
+                return self.changes.respond(request, admitted()?, reading);
+            }
             SETTINGS => metadata::settings(&admitted()?, &name),
             SHARDS => admitted()?.require_cluster().map(|_| shards::of(view)),
             SUBSCRIPTIONS => metadata::subscriptions(&admitted()?, page),

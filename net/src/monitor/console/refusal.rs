@@ -14,6 +14,14 @@ pub(super) struct Refusal {
 }
 
 impl Refusal {
+    pub(super) fn new(status: Status, line: impl Into<String>) -> Self {
+        Self { status, line: line.into() }
+    }
+
+    pub(super) fn with_status(self, status: Status) -> Self {
+        Self { status, ..self }
+    }
+
     pub(super) fn invalid(line: impl Into<String>) -> Self {
         Self { status: Status::BAD_REQUEST, line: line.into() }
     }

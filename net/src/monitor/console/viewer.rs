@@ -50,6 +50,10 @@ impl Viewer {
         self.user.as_deref().unwrap_or(ANONYMOUS)
     }
 
+    pub(super) fn address(&self) -> IpAddr {
+        self.address
+    }
+
     /// For the entries of a list, whose denial is not logged.
     pub(super) fn allows(&self, operation: Operation, resource: Resource<'_>) -> bool {
         self.image.access(self.user(), self.address).allows(operation, resource)
@@ -75,12 +79,17 @@ impl Viewer {
         if self.allows(operation, resource) {
             return Ok(());
         }
+        audit::denied(self.user(), self.address, format_args!("HTTP"), operation.name(), &resource);
+        Err(Refusal::forbidden(self.lack(operation, resource)))
+    }
+
+    /// The sentences that tell the user of a missing permission.
+    pub(super) fn lack(&self, operation: Operation, resource: Resource<'_>) -> String {
         let (user, operation) = (self.user(), operation.name());
-        audit::denied(user, self.address, format_args!("HTTP"), operation, &resource);
-        Err(Refusal::forbidden(format!(
+        format!(
             "User:{user} lacks the {operation} permission on {resource}. An administrator can \
              change the ACLs with `millrace acls`."
-        )))
+        )
     }
 
     /// The topic `name`, if it exists and the user is allowed `operation` on it.

@@ -16,7 +16,7 @@ use std::{
 use super::refusal::{Refusal, Result};
 use crate::{
     client::{admin::Admin, error::ClientError},
-    limits::{CONSOLE_CALL_TIMEOUT_MS, CONSOLE_CLIENT_LIFETIME, CONSOLE_QUEUE, CONSOLE_WORKERS},
+    limits::{CONSOLE_CALL_TIMEOUT_MS, CONSOLE_CLIENT_LIFETIME},
     monitor::{lock, own_client::OwnClient},
 };
 
@@ -26,19 +26,21 @@ pub(super) struct Workers {
     client: OwnClient,
     queue: SyncSender<Job>,
     jobs: Arc<Mutex<Receiver<Job>>>,
+    threads: usize,
     /// Only the thread that submits jobs uses it.
     started: AtomicUsize,
 }
 
 impl Workers {
-    pub(super) fn new(client: OwnClient) -> Self {
-        let (queue, jobs) = mpsc::sync_channel(CONSOLE_QUEUE);
-        Self { client, queue, jobs: Arc::new(Mutex::new(jobs)), started: AtomicUsize::new(0) }
+    /// At most `waiting` jobs wait for one of the `threads`.
+    pub(super) fn new(client: OwnClient, threads: usize, waiting: usize) -> Self {
+        let (queue, jobs) = mpsc::sync_channel(waiting);
+        Self { client, queue, jobs: Arc::new(Mutex::new(jobs)), threads, started: AtomicUsize::new(0) }
     }
 
     /// Queues a job, and never waits.
     pub(super) fn submit(&self, job: Job) -> Result<()> {
-        while self.started.load(Ordering::Relaxed) < CONSOLE_WORKERS {
+        while self.started.load(Ordering::Relaxed) < self.threads {
             let (client, jobs) = (self.client.clone(), self.jobs.clone());
             let run = move || work(&jobs, Connection { client, open: None });
             let thread = thread::Builder::new().name("console".to_owned()).spawn(run);

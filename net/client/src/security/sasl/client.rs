@@ -21,6 +21,7 @@ pub struct Credentials {
 enum Secret {
     Password { user: String, password: Zeroizing<String> },
     Token { source: TokenSource, extensions: String },
+    FixedToken(Zeroizing<String>),
     Lag(LagLogin),
 }
 
@@ -48,12 +49,29 @@ impl Credentials {
         Ok(Self { mechanism, secret })
     }
 
+    /// A login with PLAIN or SCRAM.
+    #[must_use]
+    pub fn password(mechanism: Mechanism, user: &str, password: &str) -> Self {
+        let password = password.to_owned().into();
+        Self { mechanism, secret: Secret::Password { user: user.to_owned(), password } }
+    }
+
+    /// A login with OAUTHBEARER, whose token is never renewed.
+    #[must_use]
+    pub fn token(token: &str) -> Self {
+        let secret = Secret::FixedToken(token.to_owned().into());
+        Self { mechanism: Mechanism::OAuthBearer, secret }
+    }
+
     pub(in crate::security) fn for_lag(login: LagLogin) -> Self {
         Self { mechanism: Mechanism::Lag, secret: Secret::Lag(login) }
     }
 
     /// Starts a login. It blocks if it has to get a token.
     pub fn exchange(&self) -> Result<ClientExchange> {
+        let bearer = |token: &str, extensions: &str| {
+            (format!("n,,\x01auth=Bearer {token}\x01{extensions}\x01"), Next::EmptyResponse)
+        };
         let (first, next) = match (&self.secret, self.mechanism) {
             (Secret::Password { user, password }, Mechanism::Scram(hash)) => {
                 return Ok(ClientExchange::scram(hash, user, password));
@@ -66,10 +84,8 @@ impl Credentials {
             (Secret::Password { user, password }, _) => {
                 (format!("\0{user}\0{}", password.as_str()), Next::EmptyResponse)
             }
-            (Secret::Token { source, extensions }, _) => {
-                let token = source.token()?;
-                (format!("n,,\x01auth=Bearer {}\x01{extensions}\x01", *token), Next::EmptyResponse)
-            }
+            (Secret::Token { source, extensions }, _) => bearer(&source.token()?, extensions),
+            (Secret::FixedToken(token), _) => bearer(token, ""),
         };
         Ok(ClientExchange { mechanism: self.mechanism, first: Some(first), next })
     }

@@ -1,0 +1,47 @@
+//! A `millrace` command, as a line that a shell reads back exactly.
+
+use std::fmt::Display;
+
+use millrace_engine::text::escape_controls;
+
+/// The words after `millrace`. The frame adds the options that say how to connect.
+pub(super) struct Command(Vec<String>);
+
+impl Command {
+    /// `words` are fixed, such as `topics delete`.
+    pub(super) fn new(words: &str) -> Self {
+        Self(words.split(' ').map(str::to_owned).collect())
+    }
+
+    /// Adds `--NAME`.
+    pub(super) fn flag(mut self, name: &str) -> Self {
+        self.0.push(format!("--{name}"));
+        self
+    }
+
+    /// Adds `--NAME VALUE`, in a form that never makes the value an option.
+    pub(super) fn option(mut self, name: &str, value: impl Display) -> Self {
+        match value.to_string() {
+            value if value.starts_with('-') => self.0.push(format!("--{name}={value}")),
+            value => self.0.extend([format!("--{name}"), value]),
+        }
+        self
+    }
+
+    /// `None` if a word has a NUL, which no argument can hold.
+    pub(super) fn line(&self) -> Option<String> {
+        let words: Option<Vec<_>> = self.0.iter().map(|it| quoted(it)).collect();
+        Some(format!("millrace {}", words?.join(" ")))
+    }
+}
+
+/// A terminal acts on a pasted control character even inside quotes, and a page cannot show one.
+/// So a word with such a character, or with another invisible one, has its bytes spelled out.
+fn quoted(word: &str) -> Option<String> {
+    let plain = shlex::try_quote(word).ok()?;
+    let is_invisible = |it| matches!(it, '\u{61c}' | '\u{200b}'..='\u{200f}' | '\u{feff}');
+    if escape_controls(word) == word && !word.contains(is_invisible) {
+        return Some(plain.into_owned());
+    }
+    Some(format!("$'{}'", word.as_bytes().escape_ascii()))
+}

@@ -1,0 +1,177 @@
+//! The changes that the console makes: each through the Kafka protocol, as the page's user.
+//!
+//! | part | contents |
+//! |---|---|
+//! | `mode` | whether the settings allow changes, and on which listeners |
+//! | `user` | a job's login and connections |
+//! | `job`, `command` | what a job provides |
+//! | `frame` | previewing and applying any job |
+//! | the others | a job each, which [`JOBS`] names |
+//!
+//! Invariant: a job never has the node's own login, so the brokers decide what it may do.
+
+mod command;
+mod frame;
+mod job;
+mod mode;
+mod reset;
+mod user;
+
+use std::{
+    net::SocketAddr,
+    sync::{Arc, OnceLock},
+};
+
+use millrace_engine::config::{BrokerConfig, SecurityProtocol, address_text};
+use serde_json::{Value, json};
+
+use self::{
+    command::Command,
+    frame::{Context, Order, run},
+    job::{Item, Job, Plan, Report},
+    mode::Mode,
+    user::{User, Way},
+};
+use super::{
+    Viewer, as_response,
+    refusal::{Refusal, Result},
+    workers::Workers,
+};
+use crate::{
+    admin::{Reply, Request, Status, is_local_name},
+    limits::CONSOLE_CHANGES_QUEUE,
+    monitor::own_client::OwnClient,
+    security::NodeSecurity,
+};
+
+pub(super) const PREVIEW: &str = "/console/preview";
+pub(super) const APPLY: &str = "/console/apply";
+
+type Runner = fn(Order, Context) -> Result<Value>;
+
+/// The jobs, by the names that the page's forms have.
+#[rustfmt::skip]
+const JOBS: &[(&str, Runner)] = &[
+    ("reset-offsets", run::<reset::Reset>),
+];
+
+/// The console's means to change things.
+pub(super) struct Changes {
+    config: Arc<BrokerConfig>,
+    mode: Mode,
+    /// Once the node serves clients: a client of each listener of the mode, and the thread that
+    /// only applies plans.
+    connected: OnceLock<(Vec<OwnClient>, Workers)>,
+}
+
+impl Changes {
+    /// `address` is that of a broker's console. The error stops the startup.
+    pub(super) fn new(
+        config: &Arc<BrokerConfig>,
+        security: &NodeSecurity,
+        address: Option<SocketAddr>,
+    ) -> std::result::Result<Self, String> {
+        let mode = Mode::of(config, security, address)?;
+        Ok(Self { config: config.clone(), mode, connected: OnceLock::new() })
+    }
+
+    pub(super) fn is_on(&self) -> bool {
+        !matches!(self.mode, Mode::Off)
+    }
+
+    pub(super) fn needs_login(&self) -> bool {
+        matches!(self.mode, Mode::SignIn(_))
+    }
+
+    /// The node's `shards` serve clients at `addresses`.
+    pub(super) fn connect(&self, own: &OwnClient, addresses: &[SocketAddr], shards: usize) {
+        let clients = self.mode.listeners().iter().map(|it| {
+            let (index, security) = (it.index(), it.without_login().clone());
+            OwnClient::new(&self.config, index, addresses[index], shards, security)
+        });
+        let workers = Workers::new(own.clone(), 1, CONSOLE_CHANGES_QUEUE);
+        self.connected.get_or_init(|| (clients.collect(), workers));
+    }
+
+    /// Who the user is, and what the page offers.
+    pub(super) fn session(&self, request: &Request<'_>, viewer: &Viewer) -> Value {
+        json!({
+            "user": viewer.has_logged_in().then(|| viewer.user()),
+            "offersChanges": self.is_on(),
+            "changesNeedSignIn": self.needs_login() && !request.has_authorization(),
+        })
+    }
+
+    /// Has one of `readers` preview a change, or the reserved thread apply it.
+    pub(super) fn respond(
+        &self,
+        request: &Request<'_>,
+        viewer: Viewer,
+        (readers, shows_records): (&Workers, bool),
+    ) -> Result<Reply> {
+        let Some(body) = request.body().filter(|_| self.is_on()) else {
+            return Err(Refusal::forbidden(
+                "A change needs a POST request, and millrace.console.changes.enable=true.",
+            ));
+        };
+        if !viewer.has_logged_in() && !is_local_name(request.host()) {
+            return Err(Refusal::forbidden(
+                "A change needs a login, or the console opened as localhost or by its IP address.",
+            ));
+        }
+        if self.needs_login() && !(viewer.has_logged_in() && request.has_authorization()) {
+            return Err(Refusal::new(Status::UNAUTHORIZED, "Sign in to make changes."));
+        }
+        let starting = || Refusal::unavailable("The node is starting.");
+        let (clients, writer) = self.connected.get().ok_or_else(starting)?;
+        let is_preview = request.path() == PREVIEW;
+        let ways = self.ways(clients, request, &viewer);
+        let context = Context { viewer, is_preview, ways, shows_records, server: self.server() };
+        let (promise, reply) = Reply::later();
+        let workers = if is_preview { readers } else { writer };
+        let submitted = workers.submit(Box::new(move |_| {
+            if !promise.is_abandoned() {
+                promise.keep(as_response(dispatch(&body, context)));
+            }
+        }));
+        // The page takes a status of 500 or more for an unknown outcome.
+        submitted.map(|()| reply).map_err(|it| it.with_status(Status::TOO_MANY_REQUESTS))
+    }
+
+    fn ways(
+        &self,
+        clients: &[OwnClient],
+        request: &Request<'_>,
+        viewer: &Viewer,
+    ) -> std::result::Result<Vec<Way>, &'static str> {
+        if clients.is_empty() {
+            return Err("This console cannot log in as you, because it has no listener with SASL.");
+        }
+        if !AUDITING_IS_ON {
+            return Err("The console changes nothing while the audit log is off. It needs \
+                        millrace.audit.enable=true, and every node at version 0.8.0 or later.");
+        }
+        let credentials = request.credentials().filter(|_| self.needs_login());
+        let ways = self.mode.listeners().iter().zip(clients).flat_map(|(listener, client)| {
+            let logins = listener.logins(viewer.image(), viewer.user(), credentials.as_ref());
+            logins.into_iter().map(|login| (client.clone(), login))
+        });
+        Ok(ways.collect())
+    }
+
+    /// A listener for commands: one that is not only for brokers, if there is one.
+    fn server(&self) -> (String, bool) {
+        let (listeners, inner) = (&self.config.listeners, self.config.inter_broker_index());
+        let index = (0..listeners.len()).find(|it| *it != inner).unwrap_or(inner);
+        let it = &listeners[index];
+        let address = address_text(&it.advertised_host, it.advertised_port);
+        (address, it.protocol != SecurityProtocol::Plaintext)
+    }
+}
+
+fn dispatch(body: &[u8], context: Context) -> Result<Value> {
+    let order: Order = serde_json::from_slice(body)
+        .map_err(|why| Refusal::invalid(format!("The request is invalid: {why}")))?;
+    let job = JOBS.iter().find(|(name, _)| *name == order.job);
+    job.ok_or_else(|| Refusal::not_found("There is no such job. Reload the page."))?.1(order, context)
+}

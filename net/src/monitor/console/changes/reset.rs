@@ -1,0 +1,310 @@
+//! The job that resets a group's offsets, or skips one record.
+
+use std::{collections::BTreeMap, sync::Arc};
+
+use millrace_engine::{
+    acl::{Operation, ResourceType},
+    text::iso8601,
+};
+use serde::Deserialize;
+use serde_json::json;
+
+use super::{Command, Item, Job, Plan, Report, User};
+use crate::{
+    client::{
+        admin::{ActiveMembers, Admin, Fetch, GroupKind, PartitionOffsets, ResetTarget},
+        config::IsolationLevel,
+        error::{ClientError, Result},
+        group::{Offsets, Partitions},
+    },
+    limits::{CONSOLE_BATCH_BYTES, CONSOLE_FETCH_BYTES, CONSOLE_ROWS},
+};
+
+type Key = (Arc<str>, i32);
+
+/// By topic and partition. `None` deletes the committed offset.
+type Each = BTreeMap<String, BTreeMap<i32, Option<i64>>>;
+
+/// Such as `{"group": "g", "topic": "t", "to": "earliest"}`, or
+/// `{"group": "g", "to": "offsets", "offsets": {"t": {"0": 17, "1": null}}}`.
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub(super) struct Reset {
+    group: String,
+    /// Whether a group that does not exist is created as a share group.
+    #[serde(default)]
+    share: bool,
+    /// Without one, the reset is of all partitions with a committed offset.
+    topic: Option<String>,
+    partition: Option<i32>,
+    to: To,
+    /// The offset, the shift, or the time in ms.
+    #[serde(default)]
+    value: i64,
+    #[serde(default)]
+    offsets: Each,
+    /// Whether `offsets` were computed from the committed ones.
+    #[serde(default)]
+    is_relative: bool,
+}
+
+#[derive(Clone, Copy, Deserialize, PartialEq, Eq)]
+#[serde(rename_all = "camelCase")]
+enum To {
+    Earliest,
+    Latest,
+    Time,
+    Offset,
+    Shift,
+    /// Past the next record.
+    Skip,
+    Offsets,
+}
+
+pub(super) struct Work {
+    kind: GroupKind,
+    members: ActiveMembers,
+    new: BTreeMap<Key, Option<i64>>,
+}
+
+impl Job for Reset {
+    type Work = Work;
+
+    fn commands(&self) -> Vec<Command> {
+        self.commands_for(&self.offsets, self.to, ActiveMembers::Refuse)
+    }
+
+    fn plan(&self, user: &mut User) -> Result<(Plan, Work)> {
+        let (kind, members) = self.find_group(&mut user.admin)?;
+        let committed = user.admin.survey_group(&self.group, kind, false)?.offsets;
+        let old = |key: &Key| committed.get(key).map(|it| it.offset);
+        let (mut new, mut warnings) = self.targets(user, &committed)?;
+        let pinned = nested(new.iter().map(|(key, new)| (key, *new)));
+        let is_running = members == ActiveMembers::Rejoin;
+        // A running group may have left an offset by the time that it is stored.
+        new.retain(|key, new| *new != old(key) || is_running && new.is_some());
+        let mut needs = vec![(Operation::Read, ResourceType::Group, self.group.clone())];
+        if new.values().any(Option::is_none) {
+            needs.push((Operation::Delete, ResourceType::Group, self.group.clone()));
+        }
+        let mut topic_ids = Vec::new();
+        for topic in pinned.keys() {
+            topic_ids.push(user.topic(topic)?.topic_id.to_string());
+            needs.push((Operation::Read, ResourceType::Topic, topic.clone()));
+        }
+        let mut undo = nested(new.keys().map(|key| (key, old(key))));
+        if kind == GroupKind::Share {
+            undo.values_mut().for_each(|it| it.retain(|_, old| old.is_some()));
+            warnings.push("The group forgets its delivery counts, and which later records it has \
+                           finished. An undo does not restore those.".to_owned());
+        }
+        warnings.extend(is_running.then(|| RUNNING.to_owned()));
+        let is_relative = self.is_relative || matches!(self.to, To::Shift | To::Skip);
+        let to = if self.to == To::Skip { To::Offsets } else { self.to };
+        let share = kind == GroupKind::Share;
+        let undo = json!({ "group": self.group, "share": share, "to": "offsets", "offsets": undo });
+        let plan = Plan {
+            title: format!("Reset the offsets of the group {}", self.group),
+            items: items(&mut user.admin, &new, &committed),
+            old_values_move: is_running && !is_relative,
+            basis: json!([topic_ids, kind.name(), is_running]),
+            commands: Some(self.commands_for(&pinned, to, members)),
+            pinned: json!({ "to": "offsets", "offsets": pinned, "isRelative": is_relative }),
+            warnings,
+            confirmation: None,
+            needs,
+            undo: Some(("reset-offsets", undo)),
+        };
+        Ok((plan, Work { kind, members, new }))
+    }
+
+    fn apply(&self, Work { kind, members, new }: Work, user: &mut User) -> Result<Report> {
+        let (stored, deleted) = split(&new);
+        let (admin, group) = (&mut user.admin, &self.group);
+        let stored = (!stored.is_empty()).then(|| admin.reset_offsets(group, kind, &stored, members));
+        let deleted = (!deleted.is_empty()).then(|| admin.delete_group_offsets(group, &deleted));
+        let result = |(key, new): (&Key, &Option<i64>)| {
+            match if new.is_some() { &stored } else { &deleted } {
+                Some(Ok(errors)) => errors.get(key).cloned().map_or(Ok(()), Err),
+                Some(Err(error)) => Err(error.clone()),
+                None => Ok(()),
+            }
+        };
+        Ok(new.iter().map(result).collect())
+    }
+}
+
+const RUNNING: &str = "The group is running. Its members are removed, and they rejoin at the new \
+    offsets. A consumer that assigns partitions itself ignores the reset, and may overwrite it.";
+
+impl Reset {
+    fn find_group(&self, admin: &mut Admin) -> Result<(GroupKind, ActiveMembers)> {
+        let found = match admin.group_details(&self.group, None) {
+            Err(error) if error.is_unknown_group() => {
+                let kind = if self.share { GroupKind::Share } else { GroupKind::Consumer };
+                return Ok((kind, ActiveMembers::Refuse));
+            }
+            found => found?,
+        };
+        match (found.kind, found.group.members.is_empty()) {
+            (kind, true) => Ok((kind, ActiveMembers::Refuse)),
+            (GroupKind::Consumer, false) => Ok((found.kind, ActiveMembers::Rejoin)),
+            (kind, false) => Err(ClientError::invalid(format!(
+                "This {} group has active members. Stop them first.",
+                kind.name()
+            ))),
+        }
+    }
+
+    /// The new offsets, and a warning for each that is not the requested one.
+    fn targets(
+        &self,
+        user: &mut User,
+        committed: &Offsets,
+    ) -> Result<(BTreeMap<Key, Option<i64>>, Vec<String>)> {
+        let given = self.offsets.iter().flat_map(|(topic, all)| {
+            all.iter().map(move |(index, offset)| ((Arc::from(&**topic), *index), *offset))
+        });
+        let (given, mut deleted) = split(&given.collect());
+        deleted.retain(|_| self.to == To::Offsets);
+        let partitions: Partitions = match (self.to, self.topic.as_deref(), self.partition) {
+            (To::Offsets, ..) => given.keys().cloned().collect(),
+            (_, Some(topic), Some(index)) => [(topic.into(), index)].into_iter().collect(),
+            (To::Skip, ..) | (_, None, Some(_)) => {
+                return Err(ClientError::invalid("Choose a topic and one of its partitions."));
+            }
+            (_, Some(topic), None) => {
+                user.topic(topic)?.partitions.iter().map(|it| (topic.into(), it.partition)).collect()
+            }
+            (_, None, None) => committed.keys().cloned().collect(),
+        };
+        let target = match self.to {
+            To::Earliest => ResetTarget::Earliest,
+            To::Latest => ResetTarget::Latest,
+            To::Time => ResetTarget::Time(self.value.max(0)),
+            To::Offset => ResetTarget::Offset(self.value),
+            To::Shift => ResetTarget::ShiftBy(self.value),
+            To::Skip => ResetTarget::ShiftBy(0),
+            To::Offsets => ResetTarget::Offsets(given),
+        };
+        let mut plan = user.admin.plan_reset(&partitions, committed, &target)?;
+        if self.to == To::Skip {
+            for (key, offset) in &mut plan.offsets {
+                let none = || ClientError::invalid("The group has read every record here.");
+                *offset = next_record(&mut user.admin, key, *offset)?.ok_or_else(none)?.0 + 1;
+            }
+        }
+        let stored = plan.offsets.into_iter().map(|(key, offset)| (key, Some(offset)));
+        let new = stored.chain(deleted.into_iter().map(|key| (key, None)));
+        Ok((new.collect(), plan.notes.into_values().collect()))
+    }
+
+    fn commands_for(&self, offsets: &Each, to: To, members: ActiveMembers) -> Vec<Command> {
+        let reset = |topic: Option<String>| {
+            let mut command = Command::new("groups reset-offsets").option("group", &self.group);
+            if self.share {
+                command = command.flag("share");
+            }
+            if members == ActiveMembers::Rejoin {
+                command = command.flag("rejoin");
+            }
+            match topic {
+                Some(topic) => command.option("topic", topic),
+                None => command.flag("all-topics"),
+            }
+        };
+        let partition = self.partition.map(|it| format!(":{it}")).unwrap_or_default();
+        let command = reset(self.topic.as_ref().map(|topic| format!("{topic}{partition}")));
+        let command = match to {
+            To::Earliest => command.flag("to-earliest"),
+            To::Latest => command.flag("to-latest"),
+            To::Time => command.option("to-datetime", iso8601(self.value)),
+            To::Offset => command.option("to-offset", self.value),
+            To::Shift => command.option("shift-by", self.value),
+            To::Skip => command.option("shift-by", 1),
+            To::Offsets => {
+                let each = offsets.iter().flat_map(|(topic, all)| {
+                    all.iter().map(move |(index, offset)| (format!("{topic}:{index}"), offset))
+                });
+                let command = |(topic, offset): (String, &Option<i64>)| match offset {
+                    Some(offset) => reset(Some(topic)).option("to-offset", offset).flag("execute"),
+                    None => Command::new("groups delete-offsets")
+                        .option("group", &self.group)
+                        .option("topic", topic),
+                };
+                return each.map(command).collect();
+            }
+        };
+        vec![command.flag("execute")]
+    }
+}
+
+fn nested<'a>(offsets: impl Iterator<Item = (&'a Key, Option<i64>)>) -> Each {
+    let mut each = Each::new();
+    for ((topic, index), offset) in offsets {
+        each.entry(topic.to_string()).or_default().insert(*index, offset);
+    }
+    each
+}
+
+/// The offsets to store, and those to delete.
+fn split(new: &BTreeMap<Key, Option<i64>>) -> (PartitionOffsets, Partitions) {
+    let stored = new.iter().filter_map(|(key, offset)| Some((key.clone(), (*offset)?)));
+    let deleted = new.iter().filter(|it| it.1.is_none()).map(|it| it.0.clone());
+    (stored.collect(), deleted.collect())
+}
+
+/// Each time costs a fetch, so only the first items get one, and none after an error.
+fn items(admin: &mut Admin, new: &BTreeMap<Key, Option<i64>>, committed: &Offsets) -> Vec<Item> {
+    let mut fetches = CONSOLE_ROWS;
+    let item = |(key, new): (&Key, &Option<i64>)| {
+        let old = committed.get(key).map(|it| it.offset);
+        let records = |count: i64| match count.unsigned_abs() {
+            1 => "1 record".to_owned(),
+            count => format!("up to {count} records"),
+        };
+        let mut note = match new.zip(old).map(|(new, old)| new.saturating_sub(old)) {
+            Some(count @ 1..) => format!("Skips {}. ", records(count)),
+            Some(count @ ..0) => format!("Repeats {}. ", records(count)),
+            Some(0) | None => String::new(),
+        };
+        if let Some(offset) = new.filter(|_| fetches > 0) {
+            fetches -= 1;
+            match next_record(admin, key, offset) {
+                Ok(Some((_, time_ms @ 0..))) => {
+                    note += &format!("The next record is from {}.", iso8601(time_ms));
+                }
+                Ok(Some(_)) => {}
+                Ok(None) => note += "No record follows yet.",
+                Err(_) => fetches = 0,
+            }
+        }
+        let text = |offset: Option<i64>| offset.map(|it| it.to_string());
+        Item::new(format!("{}-{}", key.0, key.1), text(old), text(*new)).with_note(note.trim_end())
+    };
+    new.iter().map(item).collect()
+}
+
+/// The offset and the time of the first record from `from` on. Transaction markers and compaction
+/// leave offsets without one. A batch that cannot be read counts as a record without a time.
+fn next_record(admin: &mut Admin, key: &Key, mut from: i64) -> Result<Option<(i64, i64)>> {
+    for _ in 0..CONSOLE_ROWS {
+        let level = IsolationLevel::ReadUncommitted;
+        let mut batches = match admin.fetch_once((&key.0, key.1), from, CONSOLE_FETCH_BYTES / 32, level)? {
+            Fetch::Batches(batches) => batches.capped(CONSOLE_BATCH_BYTES),
+            Fetch::StartsAt(_) => break,
+            Fetch::Ended => return Ok(None),
+        };
+        while let Some(header) = batches.peek() {
+            let mut first = None;
+            let read = batches.next_batch(from, &mut |record| {
+                first.get_or_insert((record.offset, record.timestamp_ms));
+            });
+            if first.is_some() || read.is_err() {
+                return Ok(first.or(Some((from.max(header.base_offset.0), -1))));
+            }
+            from = from.max(header.next_offset().0);
+        }
+    }
+    Err(ClientError::invalid(format!("The record at offset {from} cannot be read now. Try again.")))
+}
