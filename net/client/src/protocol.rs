@@ -57,6 +57,7 @@ pub(crate) fn api_versions_request() -> ApiVersionsRequest<'static> {
     ApiVersionsRequest {
         client_software_name: "millrace".into(),
         client_software_version: env!("CARGO_PKG_VERSION").into(),
+        forwarded: None,
     }
 }
 

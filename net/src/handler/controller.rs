@@ -164,7 +164,7 @@ impl Controller {
             return Err(DecodeError::FrameLength { claimed, cap_bytes });
         }
         Ok(match key {
-            ApiKey::ApiVersions => self.api_versions(&header, &Query::read(body, version)?),
+            ApiKey::ApiVersions => self.api_versions(peer, &header, &Query::read(body, version)?),
             ApiKey::SaslHandshake => {
                 let request = SaslHandshakeRequest::read(body, version)?;
                 self.encode(&header, &sasl::handshake(peer, version, &request))
@@ -202,7 +202,12 @@ impl Controller {
         self.encoder.borrow_mut().response(header.version, header.correlation_id, response).ok()
     }
 
-    fn api_versions(&self, header: &RequestHeader<'_>, query: &Query<'_>) -> Option<Chain> {
+    fn api_versions(
+        &self,
+        peer: &Peer,
+        header: &RequestHeader<'_>,
+        query: &Query<'_>,
+    ) -> Option<Chain> {
         let image = self.state.current();
         let finalized = image.as_deref().map(api_versions::finalized).unwrap_or_default();
         let mut served = ApiVersionsResponse::served();
@@ -210,7 +215,7 @@ impl Controller {
         if let Some(image) = &image {
             api_versions::add_features(&mut served, image, &finalized);
         }
-        let (version, response) = api_versions::response_to(query, header.version, served);
+        let (version, response) = api_versions::response_to(peer, query, header.version, served);
         self.encoder.borrow_mut().response(version, header.correlation_id, &response).ok()
     }
 

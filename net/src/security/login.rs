@@ -12,7 +12,7 @@ use super::{
     sasl::{Identity, Mechanism, Rejection, ServerExchange},
     scram::UsedCredential,
 };
-use crate::wire::ApiKey;
+use crate::wire::{ApiKey, Forwarded};
 
 /// All that a node may send after it has logged in to measure consumer lag, or for the console.
 const LAG_APIS: [ApiKey; 15] = [
@@ -43,6 +43,7 @@ pub(crate) struct Login {
     mechanism: OnceCell<Mechanism>,
     exchange: RefCell<Option<ServerExchange>>,
     credential: Cell<Option<UsedCredential>>,
+    forwarded: OnceCell<Forwarded>,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -81,6 +82,7 @@ impl Login {
             mechanism: self.mechanism.clone(),
             exchange: RefCell::default(),
             credential: self.credential.clone(),
+            forwarded: self.forwarded.clone(),
         })
     }
 
@@ -90,6 +92,18 @@ impl Login {
 
     pub(crate) fn user(&self) -> &str {
         self.user.get().map_or("ANONYMOUS", String::as_str)
+    }
+
+    /// For whom the client acts. It has only claimed that.
+    pub(crate) fn forwarded(&self) -> Option<Forwarded> {
+        self.forwarded.get().copied()
+    }
+
+    /// The first claim lasts, so that no later request widens the connection's rights.
+    pub(crate) fn note_forwarded(&self, claim: Option<Forwarded>) {
+        if let Some(claim) = claim {
+            self.forwarded.get_or_init(|| claim);
+        }
     }
 
     /// Names the user of a listener without SASL.

@@ -65,6 +65,7 @@ fn transaction_version_2_is_finalized() {
     let request = ApiVersionsRequest {
         client_software_name: "rules".into(),
         client_software_version: "1".into(),
+        forwarded: None,
     };
     rig.connect().call(4, &request, |response| {
         let mut finalized = response.finalized_features.iter();

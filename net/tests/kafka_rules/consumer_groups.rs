@@ -234,6 +234,7 @@ fn the_version_of_groups_is_told() {
     let request = ApiVersionsRequest {
         client_software_name: "rules".into(),
         client_software_version: "1".into(),
+        forwarded: None,
     };
     rig.connect().call(4, &request, |response| {
         let mut keys = response.api_keys.iter().map(|api| (api.api_key, api.max_version));
@@ -253,6 +254,7 @@ fn the_level_of_the_cluster_turns_them_off_and_on() {
     let request = ApiVersionsRequest {
         client_software_name: "rules".into(),
         client_software_version: "1".into(),
+        forwarded: None,
     };
     let is_told = || {
         link.call(4, &request, |response| {

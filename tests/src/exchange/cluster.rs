@@ -140,6 +140,7 @@ fn api_versions(stage: &mut Stage, version: i16) -> Vec<u8> {
     let request = ApiVersionsRequest {
         client_software_name: "proof".into(),
         client_software_version: "1".into(),
+        forwarded: None,
     };
     stage.frame(version, &request)
 }

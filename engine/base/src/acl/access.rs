@@ -21,6 +21,8 @@ pub struct Identity {
     pub user: String,
     /// Where it connects from.
     pub address: IpAddr,
+    /// See [`Access::forwarded_for`].
+    pub origin: Option<IpAddr>,
 }
 
 /// What one client may do.
@@ -31,6 +33,7 @@ pub struct Access<'a> {
     allows_if_no_acl: bool,
     user: &'a str,
     address: IpAddr,
+    origin: Option<IpAddr>,
 }
 
 impl<'a> Access<'a> {
@@ -47,7 +50,18 @@ impl<'a> Access<'a> {
             allows_if_no_acl: config.is_some_and(|config| config.allow_everyone_if_no_acl),
             user,
             address: address.to_canonical(),
+            origin: None,
         }
+    }
+
+    /// For a client that acts for a user at `origin`. Each permission is needed for both addresses.
+    #[must_use]
+    pub fn forwarded_for(self, origin: Option<IpAddr>) -> Self {
+        Self { origin, ..self }
+    }
+
+    fn at_origin(&self) -> Option<Self> {
+        self.origin.map(|origin| Self { address: origin.to_canonical(), origin: None, ..*self })
     }
 
     /// Whether everything is allowed: there is no authorizer, or this is a super user.
@@ -69,7 +83,8 @@ impl<'a> Access<'a> {
                 None => {}
             }
         }
-        is_allowed || (!has_acls && self.allows_if_no_acl)
+        (is_allowed || (!has_acls && self.allows_if_no_acl))
+            && self.at_origin().is_none_or(|it| it.allows(operation, resource))
     }
 
     /// Whether the operation is allowed on some resource of this type, existing or not.
@@ -83,7 +98,8 @@ impl<'a> Access<'a> {
             PatternType::Prefixed => !acls.prefixes(kind.named(&acl.name)).any(denies),
             PatternType::Literal => self.allows(operation, kind.named(&acl.name)),
         };
-        if acls.literals(unnamed).any(denies) {
+        let origin_lacks = self.at_origin().is_some_and(|it| !it.allows_any(operation, kind));
+        if origin_lacks || acls.literals(unnamed).any(denies) {
             return false;
         }
         // Only this user's own grants are searched, so other users' ACLs cost nothing.

@@ -29,7 +29,7 @@ static MATCH: Definition =
     row("match", Rule::List, "", "Pairs of `SELECTOR=REGEX`, all of which a client must match.");
 static METRICS: Definition =
     row("metrics", Rule::List, "", "Prefixes of the metrics to collect, or `*` for all.");
-static DEFINITIONS: [&Definition; 3] = [&INTERVAL, &MATCH, &METRICS];
+pub(super) static DEFINITIONS: [&Definition; 3] = [&INTERVAL, &MATCH, &METRICS];
 
 pub(super) fn definition(name: &str) -> Result<&'static Definition, ConfigError> {
     let unknown =

@@ -1,8 +1,13 @@
 //! Finds the definition of a broker setting in the tables.
 
 use super::{
-    accepted_table::ACCEPTED_DEFINITIONS, authorizer_table::AUTHORIZER_DEFINITIONS,
-    broker_table::BROKER_DEFINITIONS, definition::Definition,
+    accepted_table::ACCEPTED_DEFINITIONS,
+    authorizer_table::AUTHORIZER_DEFINITIONS,
+    broker_table::BROKER_DEFINITIONS,
+    client_metrics,
+    definition::{Definition, ValueType},
+    group_table::GROUP_DEFINITIONS,
+    topic_table::TOPIC_DEFINITIONS,
 };
 
 /// The settings that a listener can have once for each SASL mechanism, prefixed with its name.
@@ -21,6 +26,17 @@ pub fn broker_definition(name: &str) -> Option<&'static Definition> {
         let at = table.binary_search_by(|known| known.name.cmp(name)).ok()?;
         table.get(at)
     })
+}
+
+/// Whether `name` is a known setting of any resource, and no secret. An unknown one may be a secret.
+#[must_use]
+pub fn is_public_setting(name: &str) -> bool {
+    let tables = [TOPIC_DEFINITIONS, GROUP_DEFINITIONS];
+    let other = || {
+        tables.into_iter().flatten().chain(client_metrics::DEFINITIONS).find(|it| it.name == name)
+    };
+    let definition = ruling_definition(name).or_else(other);
+    definition.is_some_and(|it| it.rule.value_type() != ValueType::Password)
 }
 
 /// The names of all broker settings.

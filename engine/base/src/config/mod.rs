@@ -89,7 +89,7 @@ pub use self::{
     groups::{Assignor, ConsumerGroupConfig, CoordinatorConfig, GroupConfig, Migration},
     ignored::check_setting_name,
     listener::{Listener, SecurityProtocol},
-    lookup::broker_definition,
+    lookup::{broker_definition, is_public_setting},
     member::MemberConfig,
     metadata_limits::MetadataLimits,
     metrics::MetricsConfig,

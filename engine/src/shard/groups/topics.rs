@@ -37,6 +37,7 @@ impl Topics for Image {
 
     fn is_visible(&self, name: &str, to: &Identity) -> bool {
         self.access(&to.user, to.address)
+            .forwarded_for(to.origin)
             .allows(Operation::Describe, ResourceType::Topic.named(name))
     }
 

@@ -6,8 +6,8 @@
 use std::borrow::Cow;
 
 use super::{
-    Api, ApiKey, Cursor, Decode, DecodeError, Element, ErrorCode, Field, List, Message, Request,
-    SERVED_APIS, Sink,
+    Api, ApiKey, Cursor, Decode, DecodeError, Element, EncodeError, ErrorCode, Field, Forwarded,
+    List, Message, Request, SERVED_APIS, Sink, forwarded,
 };
 
 const THROTTLE_SINCE: i16 = 1;
@@ -48,6 +48,8 @@ pub struct ApiVersionsRequest<'a> {
     pub client_software_name: Cow<'a, str>,
     /// Version of the client library; empty before version 3.
     pub client_software_version: Cow<'a, str>,
+    /// For whom the client acts; version 3 on.
+    pub forwarded: Option<Forwarded>,
 }
 
 impl<'a> Decode<'a> for ApiVersionsRequest<'a> {
@@ -57,7 +59,12 @@ impl<'a> Decode<'a> for ApiVersionsRequest<'a> {
             request.client_software_name = cursor.string()?;
             request.client_software_version = cursor.string()?;
         }
-        cursor.skip_tags()?;
+        cursor.tags(|tag, field| {
+            if tag == forwarded::TAG {
+                request.forwarded = Some(Forwarded::read(field)?);
+            }
+            Ok(())
+        })?;
         Ok(request)
     }
 }
@@ -85,7 +92,13 @@ impl Message for ApiVersionsRequest<'_> {
             out.string(&self.client_software_name);
             out.string(&self.client_software_version);
         }
-        out.tag_count(0);
+        out.tag_count(self.forwarded.is_some().into());
+        match &self.forwarded {
+            Some(forwarded) if out.is_flexible() => out.tag(forwarded::TAG, forwarded, version),
+            // Without the field, the connection would have more rights than its user.
+            Some(_) => out.fail(EncodeError::NotInVersion),
+            None => {}
+        }
     }
 }
 

@@ -15,10 +15,13 @@ use super::{
     },
 };
 use crate::{
-    handler::shared::{Broker, Context, Peer, filled},
-    wire::typed::alter_configs::{
-        AlterConfigsRequest, AlterConfigsResource, AlterConfigsResourceResponse,
-        AlterConfigsResponse,
+    handler::shared::{Broker, Context, Guard, Peer, filled},
+    wire::{
+        ApiKey,
+        typed::alter_configs::{
+            AlterConfigsRequest, AlterConfigsResource, AlterConfigsResourceResponse,
+            AlterConfigsResponse,
+        },
     },
 };
 
@@ -47,9 +50,7 @@ async fn replace(
         return alter_subscription(broker, name, replacing(names, overrides), validate_only).await;
     }
     let resource = resource_of(broker, kind, name, lacking)?;
-    let is_operator = broker
-        .image()
-        .access(peer.user(), peer.address)
+    let is_operator = Guard::new(&broker.image(), peer, ApiKey::AlterConfigs)
         .allows(acl::Operation::Alter, Resource::CLUSTER);
     if resource == ConfigResource::Broker(None) && !is_operator {
         // The authorizer has found the lists unchanged, but the controller may have newer ones.

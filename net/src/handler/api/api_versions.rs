@@ -9,7 +9,7 @@ use millrace_engine::{
 };
 
 use crate::{
-    handler::shared::call::Call,
+    handler::shared::{Peer, call::Call},
     wire::{
         ErrorCode, List,
         api_versions::{ApiVersionsResponse, Feature as SupportedFeature, FinalizedFeature, Query},
@@ -59,7 +59,9 @@ pub(in crate::handler) fn add_features<'a>(
 }
 
 /// `served` if the request is valid, and else its refusal, with the version to write it in.
+/// It also notes for whom the client acts.
 pub(in crate::handler) fn response_to<'a>(
+    peer: &Peer,
     query: &Query<'_>,
     version: i16,
     served: ApiVersionsResponse<'a>,
@@ -69,7 +71,10 @@ pub(in crate::handler) fn response_to<'a>(
         Query::InvalidSoftware => {
             (version, ApiVersionsResponse::refused(ErrorCode::InvalidRequest))
         }
-        Query::Valid(_) => (version, served),
+        Query::Valid(request) => {
+            peer.login.note_forwarded(request.forwarded);
+            (version, served)
+        }
     }
 }
 
@@ -119,7 +124,7 @@ pub(in crate::handler) async fn api_versions(call: Call<'_>) -> Option<Chain> {
     let mut served = ApiVersionsResponse::served();
     add_features(&mut served, &image, &finalized);
     served.supported_features = List::Values(&supported);
-    let (version, mut response) = response_to(&query, header.version, served);
+    let (version, mut response) = response_to(call.peer, &query, header.version, served);
     call.broker.recorder.error(header.key, response.error_code);
     response.throttle_time_ms = call.quota.answered(call.broker, call.peer);
     call.broker.encoder.borrow_mut().response(version, header.correlation_id, &response).ok()

@@ -37,7 +37,8 @@ pub(in crate::handler) struct Guard<'a> {
 
 impl<'a> Guard<'a> {
     pub(in crate::handler) fn new(image: &'a Image, peer: &'a Peer, key: ApiKey) -> Self {
-        Self { access: image.access(peer.user(), peer.address), peer, key }
+        let origin = peer.login.forwarded().map(|it| it.address);
+        Self { access: image.access(peer.user(), peer.address).forwarded_for(origin), peer, key }
     }
 
     /// Whether there is an authorizer, and the client is no super user.
@@ -47,8 +48,11 @@ impl<'a> Guard<'a> {
 
     /// The client, if it is restricted.
     pub(in crate::handler) fn identity(&self) -> Option<Box<Identity>> {
-        let identity =
-            || Identity { user: self.peer.user().to_owned(), address: self.peer.address };
+        let identity = || Identity {
+            user: self.peer.user().to_owned(),
+            address: self.peer.address,
+            origin: self.peer.login.forwarded().map(|it| it.address),
+        };
         self.is_restricted().then(identity).map(Box::new)
     }
 

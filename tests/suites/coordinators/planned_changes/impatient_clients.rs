@@ -45,6 +45,7 @@ fn connect(broker: SocketAddr, software: &str) -> Pipeline {
     let request = ApiVersionsRequest {
         client_software_name: software.into(),
         client_software_version: "2.12.1".into(),
+        forwarded: None,
     };
     link.send(3, &request);
     link.receive::<ApiVersionsRequest<'_>, _>(3, |_| ());

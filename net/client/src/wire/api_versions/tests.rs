@@ -10,6 +10,7 @@ fn request_frame(version: i16, name: &str) -> Chain {
     let body = ApiVersionsRequest {
         client_software_name: name.into(),
         client_software_version: "1.2.3".into(),
+        forwarded: None,
     };
     let frame = Encoder::new(Pool::new(1 << 20)).request(&header, &body).expect("fits");
     frame.sub(4..frame.len())
