@@ -5,6 +5,7 @@
 #![deny(clippy::print_stderr, reason = "ends the process where nobody reads: `notice!`")]
 
 mod admin;
+mod audit;
 pub mod broker;
 #[doc(hidden)]
 pub mod bucket;

@@ -511,6 +511,24 @@ pub(crate) const HTTP_LOGIN_FAILURES: u32 = 10;
 /// The characters of a name or a reason that an audit line shows.
 pub(crate) const AUDIT_TEXT_CHARS: usize = 300;
 
+/// The characters of a change's resources that its audit line shows.
+pub(crate) const AUDIT_LINE_CHARS: usize = 4_000;
+
+/// How long the response to a change waits for the commit of its audit event.
+pub(crate) const AUDIT_COMMIT_WAIT: Duration = Duration::from_secs(1);
+
+/// The resources in one record of the audit log. A batch ends once it has this size too.
+pub(crate) const AUDIT_PART_BYTES: usize = 256 << 10;
+
+/// A queue of the audit log takes no further event once it has this size.
+pub(crate) const AUDIT_QUEUE_BYTES: usize = 16 << 20;
+
+/// Equal logins, denials and reads are merged for this long.
+pub(crate) const AUDIT_PERIOD: Duration = Duration::from_secs(60);
+
+/// The distinct events of each of those kinds in a period. That is about 3,000 of them.
+pub(crate) const AUDIT_PERIOD_BYTES: usize = 1 << 20;
+
 /// A shard of a cluster member reserves another block once it has fewer producer IDs than this.
 pub(crate) const PRODUCER_IDS_LOW: i64 = 500;
 

@@ -33,6 +33,7 @@ pub(crate) use image::ignored_settings::IgnoredSettings;
 pub(crate) use image::state::State;
 pub use image::{
     Image, Topic,
+    audit::{AUDIT_PARTITIONS, AUDIT_TOPIC, AUDIT_TOPIC_SETTINGS},
     schemas::{SCHEMAS_TOPIC, SCHEMAS_TOPIC_SETTINGS, missing_schema_setting},
 };
 pub use local::LocalMetadata;
@@ -53,7 +54,9 @@ pub(crate) use plans::{
 };
 pub use records::{
     features::Feature,
-    levels::{PROTOCOL_FEATURE, PROTOCOL_LEVEL_MAX, REGISTRY_LEVEL, REGISTRY_RULES_LEVEL},
+    levels::{
+        AUDIT_LEVEL, PROTOCOL_FEATURE, PROTOCOL_LEVEL_MAX, REGISTRY_LEVEL, REGISTRY_RULES_LEVEL,
+    },
     name::{CLUSTER_METADATA, check as check_topic_name},
     partition::{NO_LEADER, PartitionState, Replicas},
     record::Directory,

@@ -28,7 +28,10 @@ pub(crate) use self::{
 use crate::limits::{
     METRICS_CLIENTS, METRICS_DEADLINE, METRICS_HEADERS, METRICS_REQUEST_BYTES, REPORT_INTERVAL,
 };
-use crate::security::{audit, tls, transport::Transport};
+use crate::{
+    audit::AuditLog,
+    security::{tls, transport::Transport},
+};
 
 /// The pages of a server. Both methods run on its only thread, so they must not wait.
 pub(crate) trait Site: Send + Sync {
@@ -37,6 +40,11 @@ pub(crate) trait Site: Send + Sync {
 
     /// Called every [`REPORT_INTERVAL`].
     fn tick(&self) {}
+
+    /// Where failed TLS handshakes are recorded.
+    fn audit(&self) -> AuditLog {
+        AuditLog::default()
+    }
 }
 
 /// Serves until it is dropped.
@@ -65,7 +73,7 @@ impl Server {
             clients.retain(|client| !client.is_finished());
             let surplus = (clients.len() + 1).saturating_sub(METRICS_CLIENTS);
             clients.drain(..surplus).for_each(|oldest| oldest.abort());
-            let opening = open(stream, address, tls.clone(), METRICS_LISTENER);
+            let opening = open(stream, address, tls.clone(), METRICS_LISTENER, site.audit());
             let site = site.clone();
             let serving = Box::pin(async move {
                 if let Some((stream, client)) = opening.await {
@@ -98,9 +106,10 @@ pub(crate) async fn open(
     address: IpAddr,
     tls: Option<Arc<tls::Context>>,
     listener: &str,
+    audit: AuditLog,
 ) -> Option<(Transport, Client)> {
     let Some(tls) = tls else { return Some((Box::new(stream), Client { address, user: None })) };
-    let refuse = |reason: &str| audit::failed_login(listener, address, None, reason);
+    let refuse = |reason: &str| audit.failed_login(listener, address, None, reason);
     let accepted = tokio_rustls::TlsAcceptor::from(tls.server_config()).accept(stream).await;
     let accepted = accepted.inspect_err(|error| {
         if error.kind() == io::ErrorKind::InvalidData {

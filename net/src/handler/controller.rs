@@ -30,7 +30,7 @@ use super::{
     shared::{Guard, Operation, Peer, filled},
 };
 use crate::{
-    security::{ListenerSecurity, PeerSecurity, audit, scram::stored_or_decoy},
+    security::{ListenerSecurity, PeerSecurity, scram::stored_or_decoy},
     wire::{
         ApiKey, Cursor, Decode, DecodeError, Encoder, ErrorCode, List, Message, RequestHeader,
         api_versions::{ApiVersion, ApiVersionsResponse, Query},
@@ -122,7 +122,7 @@ impl ControllerState {
         {
             return Ok(());
         }
-        audit::denied(peer.user(), peer.address, key, name, &Resource::CLUSTER);
+        peer.audit().denied(&peer.actor(), key, name, &Resource::CLUSTER);
         Err("Only super.users are allowed until this node has joined the quorum.".into())
     }
 }

@@ -51,6 +51,7 @@ use self::{
 };
 use crate::{
     admin::{Reply, Request, Response, Site, Status},
+    audit::AuditLog,
     recorder::ShardFeed,
     registry::Browser,
     security::{
@@ -239,7 +240,8 @@ impl Site for Monitor {
             Err(refusal) => return refusal.into(),
         };
         collector.receive(image);
-        let viewer = shared_image.clone().map(|it| Viewer::new(it, user, request.address()));
+        let viewer =
+            shared_image.clone().map(|it| Viewer::new(it, user, request.address(), self.audit()));
         match request.path() {
             "/livez" => check(self.why_not_live(&collector)).into(),
             "/readyz" => check(self.why_not_ready(image, &collector)).into(),
@@ -255,6 +257,10 @@ impl Site for Monitor {
         let (image, mut collector) = (self.metadata.image(), lock(&self.collector));
         collector.receive(image.as_deref());
         collector.sample(wall_ms());
+    }
+
+    fn audit(&self) -> AuditLog {
+        self.security.audit().clone()
     }
 }
 

@@ -21,7 +21,7 @@ use self::handshake::{Failure, Handshaker, Opened};
 use crate::{
     handler::LoginTurns,
     limits::{PEER_ACCESS_POLL, PEER_ACL_POLL, PEER_REFUSED_PAUSE, UNAUTHENTICATED_PEERS_BYTES},
-    security::{ANONYMOUS, Admission, LinkSecurity, PeerSecurity, audit},
+    security::{ANONYMOUS, Admission, LinkSecurity, PeerSecurity},
 };
 
 /// The network of the control thread.
@@ -62,7 +62,7 @@ impl SecureNetwork {
     /// Authenticates the node that has connected.
     async fn admit(&self, stream: Stream, is_plain: bool) -> Option<Rc<dyn Link>> {
         let address = stream.peer().ip();
-        let refuse = |why: &str| audit::failed_login(self.security.name(), address, None, why);
+        let refuse = |why: &str| self.security.audit_failure(address, None, why);
         if self.security.is_plaintext() {
             let allowed = self.security.authorize(ANONYMOUS, address);
             allowed.map_err(|why| refuse(&why)).ok()?;
@@ -94,7 +94,7 @@ impl SecureNetwork {
                 let Some(link) = weak.upgrade() else { return };
                 if let Err(why) = security.check_again(&user) {
                     let why = format!("closing a link: {why}");
-                    audit::failed_login(security.name(), user.address(), Some(user.name()), &why);
+                    security.audit_failure(user.address(), Some(user.name()), &why);
                     return link.close();
                 }
             }
@@ -113,7 +113,7 @@ impl SecureNetwork {
                 link.upgrade().zip(security.authorize(ANONYMOUS, address).err())
             {
                 let why = format!("closing a link from this node's startup: {why}");
-                audit::failed_login(security.name(), address, None, &why);
+                security.audit_failure(address, None, &why);
                 link.close();
             }
         });
@@ -154,7 +154,7 @@ impl Network for SecureNetwork {
                 }
                 Err(Failure::Refused(reason)) => format!("connecting to {address}: {reason}"),
             };
-            audit::failed_login(self.security.name(), ip, None, &reason);
+            self.security.audit_failure(ip, None, &reason);
             self.env.sleep(PEER_REFUSED_PAUSE).await;
             Err(io::Error::other(reason))
         })

@@ -12,7 +12,10 @@ use super::{
     store::{Place, Registered, Store},
     subject::name_of,
 };
-use crate::security::{ANONYMOUS, audit};
+use crate::{
+    audit::{Actor, AuditLog},
+    security::ANONYMOUS,
+};
 
 #[derive(Clone)]
 pub(crate) struct Caller {
@@ -20,12 +23,23 @@ pub(crate) struct Caller {
     image: Option<Arc<Image>>,
     user: String,
     address: IpAddr,
+    listener: &'static str,
+    pub(super) log: AuditLog,
 }
 
 impl Caller {
     /// `user` is `None` for a client that has not logged in.
-    pub(crate) fn new(image: Option<Arc<Image>>, user: Option<&str>, address: IpAddr) -> Self {
-        Self { image, user: user.unwrap_or(ANONYMOUS).to_owned(), address }
+    pub(crate) fn new(
+        image: Option<Arc<Image>>,
+        user: Option<&str>,
+        (address, listener): (IpAddr, &'static str),
+        log: AuditLog,
+    ) -> Self {
+        Self { image, user: user.unwrap_or(ANONYMOUS).to_owned(), address, listener, log }
+    }
+
+    pub(super) fn actor(&self) -> Actor<'_> {
+        Actor::new(&self.user, self.address, self.listener)
     }
 
     fn allows(&self, operation: Operation, resource: Resource<'_>) -> bool {
@@ -88,7 +102,7 @@ impl Caller {
     pub(super) fn audit(&self, error: &Error) {
         if let Some((operation, resource)) = error.denial() {
             let api = format_args!("Registry");
-            audit::denied(&self.user, self.address, api, operation.name(), resource);
+            self.log.denied(&self.actor(), api, operation.name(), resource);
         }
     }
 }

@@ -120,7 +120,8 @@ async fn serve(
     is_refused: bool,
 ) {
     let _only_costs_latency = stream.set_nodelay(true);
-    let opening = admin::open(stream, address, site.security.registry_tls(), REGISTRY_LISTENER);
+    let (tls, audit) = (site.security.registry_tls(), site.security.audit().clone());
+    let opening = admin::open(stream, address, tls, REGISTRY_LISTENER, audit);
     let Ok(Some((stream, client))) = time::timeout(REGISTRY_TIMEOUT, Box::pin(opening)).await
     else {
         return;
@@ -260,7 +261,8 @@ impl Site {
                 })?);
             }
         }
-        Ok(Caller::new(Some(image), user.as_deref(), client.address()))
+        let origin = (client.address(), REGISTRY_LISTENER);
+        Ok(Caller::new(Some(image), user.as_deref(), origin, self.security.audit().clone()))
     }
 
     /// Memory is taken as the bytes arrive, and not for the length that the client declares.

@@ -9,11 +9,14 @@ use base64::{Engine, prelude::BASE64_STANDARD};
 use millrace_engine::{config::LAG_USER, meta::Image};
 
 use super::{
-    NodeSecurity, audit,
+    NodeSecurity,
     sasl::{Mechanism, RESERVED_USER, WRONG_PASSWORD},
     scram::{self, ScramCredential, ScramMechanism, stored_or_decoy},
 };
-use crate::limits::{HTTP_LOGIN_FAILURES, HTTP_LOGIN_PAUSE, HTTP_LOGINS_REMEMBERED};
+use crate::{
+    audit::Actor,
+    limits::{HTTP_LOGIN_FAILURES, HTTP_LOGIN_PAUSE, HTTP_LOGINS_REMEMBERED},
+};
 
 const FOREIGN_CERTIFICATE: &str =
     "No client listener takes this certificate. Without an authorizer, it opens no private view";
@@ -68,19 +71,22 @@ impl HttpLogins {
     ) -> Result<String, LoginRefusal> {
         let (listener, has_authorizer) = (self.listener, has_authorizer(image));
         let refuse = |status, user: Option<&str>, reason| {
-            audit::failed_login(listener, address, user, reason);
+            security.audit().failed_login(listener, address, user, reason);
             LoginRefusal(status, reason)
         };
-        let user = match credentials.ok_or(LoginRefusal(401, "Log in as a SCRAM or PLAIN user."))? {
+        let credentials =
+            credentials.ok_or(LoginRefusal(401, "Log in as a SCRAM or PLAIN user."))?;
+        let (user, protocol) = match credentials {
             Credentials::Certificate(user) => {
                 if !has_authorizer && !security.takes_certificates_of(listener) {
                     return Err(refuse(401, Some(user), FOREIGN_CERTIFICATE));
                 }
-                user.to_owned()
+                (user.to_owned(), "TLS")
             }
-            Credentials::Token(token) => security
-                .user_of_token(token)
-                .ok_or_else(|| refuse(401, None, "The token is invalid"))?,
+            Credentials::Token(token) => {
+                let user = security.user_of_token(token);
+                (user.ok_or_else(|| refuse(401, None, "The token is invalid"))?, "Bearer")
+            }
             Credentials::Password { user, password } => {
                 if self.must_pause(address, &user, Instant::now()) {
                     let line = "A login from this address has just failed. Try again.";
@@ -91,10 +97,14 @@ impl HttpLogins {
                     self.recent_failures.push((address, user, Instant::now()));
                     return Err(refusal);
                 }
-                user
+                (user, "Basic")
             }
         };
-        if user == LAG_USER { Err(refuse(403, Some(&user), RESERVED_USER)) } else { Ok(user) }
+        if user == LAG_USER {
+            return Err(refuse(403, Some(&user), RESERVED_USER));
+        }
+        security.audit().logged_in(&Actor::new(&user, address, listener), protocol);
+        Ok(user)
     }
 
     fn has_password(

@@ -123,6 +123,11 @@ impl LinkSecurity {
         Ok(this)
     }
 
+    /// Writes a failed login to the audit log.
+    pub(crate) fn audit_failure(&self, address: IpAddr, user: Option<&str>, reason: &str) {
+        self.metadata.audit().failed_login(&self.name, address, user, reason);
+    }
+
     pub(crate) fn name(&self) -> &str {
         &self.name
     }

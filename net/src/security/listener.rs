@@ -10,6 +10,7 @@ use super::{
     sasl::{Authenticator, Mechanism},
     tls::{self, ClientAuth, Role},
 };
+use crate::audit::AuditLog;
 
 /// The default asks nothing.
 #[derive(Default)]
@@ -20,6 +21,7 @@ pub(crate) struct ListenerSecurity {
     requires_certificate: bool,
     /// The settings that name whose certificates it takes as logins. `None` if it takes none.
     trust: Option<[Option<String>; 3]>,
+    audit: AuditLog,
 }
 
 impl ListenerSecurity {
@@ -27,6 +29,7 @@ impl ListenerSecurity {
         name: &str,
         protocol: SecurityProtocol,
         settings: &Settings,
+        audit: &AuditLog,
     ) -> Result<Self> {
         if protocol != SecurityProtocol::Plaintext {
             settings
@@ -46,7 +49,12 @@ impl ListenerSecurity {
                 [TRUST_FILES[0], TRUST_FILES[1], "ssl.truststore.certificates"]
                     .map(|name| settings.get(name).map(str::to_owned))
             }),
+            audit: audit.clone(),
         })
+    }
+
+    pub(crate) fn audit(&self) -> &AuditLog {
+        &self.audit
     }
 
     pub(crate) fn name(&self) -> &str {

@@ -5,10 +5,11 @@ use std::sync::{Arc, Mutex};
 use millrace_engine::meta::Image;
 
 use super::lock;
+use crate::audit::AuditLog;
 
-/// Clones share the image.
+/// Clones share the image, and the audit log that follows it.
 #[derive(Clone, Default)]
-pub(crate) struct LatestImage(Arc<Mutex<Option<Known>>>);
+pub(crate) struct LatestImage(Arc<Mutex<Option<Known>>>, AuditLog);
 
 enum Known {
     /// What the node had on its disk at startup.
@@ -19,7 +20,12 @@ enum Known {
 impl LatestImage {
     /// Only for a node that has caught up, because an old image has revoked users and ACLs.
     pub(crate) fn set(&self, image: Arc<Image>) {
+        self.1.follow(&image);
         lock(&self.0).replace(Known::Current(image));
+    }
+
+    pub(super) fn audit(&self) -> &AuditLog {
+        &self.1
     }
 
     /// Notes the metadata on the disk of a node that is starting.

@@ -6,13 +6,12 @@
 //! | `key_set`, `token_key` | An OAuth provider's keys |
 //! | `listener`, `node`, `reload` | What a node loads at startup |
 //! | `peers`, `link`, `node_users` | The peer port, one kind of its links, and their passwords |
-//! | `metadata` | The newest metadata, for the logins of nodes |
-//! | `login`, `admission`, `audit` | The state, the budget and the log of logins |
+//! | `metadata` | The newest metadata, for the logins of nodes and the audit log |
+//! | `login`, `admission` | The state and the budget of logins |
 //!
 //! Invariant: no type that holds a secret implements `Debug` with it, and no error quotes one.
 
 mod admission;
-pub(crate) mod audit;
 pub(crate) mod http_login;
 mod key_set;
 mod link;

@@ -22,6 +22,7 @@ use super::{
     sasl::{self, LagLogins, Lookup, Mechanism},
     tls,
 };
+use crate::audit::AuditLog;
 
 const INTER_BROKER_MECHANISM: &str = "sasl.mechanism.inter.broker.protocol";
 
@@ -67,7 +68,8 @@ impl NodeSecurity {
     fn load_listener(&self, name: &str, protocol: SecurityProtocol) -> Result<ListenerSecurity> {
         let placed = |why| format!("listener {name} ({}): {why}", protocol.name());
         let settings = self.settings(name, protocol);
-        let listener = ListenerSecurity::load(name, protocol, &settings).map_err(placed)?;
+        let listener =
+            ListenerSecurity::load(name, protocol, &settings, self.audit()).map_err(placed)?;
         if tls::ClientAuth::of(&settings) != tls::ClientAuth::None {
             tls::refuse_revocation_checks(self.config.java_options()).map_err(placed)?;
         }
@@ -176,6 +178,10 @@ impl NodeSecurity {
     /// Where the node's images are to be published.
     pub(crate) fn metadata(&self) -> &LatestImage {
         &self.metadata
+    }
+
+    pub(crate) fn audit(&self) -> &AuditLog {
+        self.metadata.audit()
     }
 
     /// Logs a warning for each weak listener that other hosts can reach.

@@ -195,9 +195,9 @@ fn load_kafka_clients(
     } else if protocol == SecurityProtocol::Ssl && control.names_nodes() {
         settings.set("ssl.client.auth", "required");
     }
-    let loaded = ListenerSecurity::load(name, protocol, &settings).or_else(|why| {
+    let loaded = ListenerSecurity::load(name, protocol, &settings, node.audit()).or_else(|why| {
         settings.set("sasl.enabled.mechanisms", control.users().ok_or(why)?.own_mechanism().name());
-        ListenerSecurity::load(name, protocol, &settings)
+        ListenerSecurity::load(name, protocol, &settings, node.audit())
     });
     match loaded {
         Ok(listener) => {

@@ -369,6 +369,12 @@ impl BrokerConfig {
         registry::listener(&Reader(&self.settings)).ok().flatten()
     }
 
+    /// `millrace.audit.enable`.
+    #[must_use]
+    pub fn audits(&self) -> bool {
+        Reader(&self.settings).boolean(super::AUDIT_ENABLE)
+    }
+
     /// `millrace.schemas.topic.protected`.
     pub fn protects_schemas(&self) -> bool {
         Reader(&self.settings).boolean("millrace.schemas.topic.protected")

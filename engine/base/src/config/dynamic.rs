@@ -54,6 +54,7 @@ const CLUSTER_WIDE: &[&str] = &[
     "max.connections.per.ip",
     "max.connections.per.ip.overrides",
     "metric.reporters",
+    "millrace.audit.enable",
     "millrace.decommissioned.brokers",
     "millrace.drained.brokers",
     "millrace.removed.voters",

@@ -94,7 +94,9 @@ pub use self::{
     metadata_limits::MetadataLimits,
     metrics::MetricsConfig,
     nearest::nearest,
-    node_states::{DECOMMISSIONED_BROKERS, DRAINED_BROKERS, NodeStates, REMOVED_VOTERS},
+    node_states::{
+        AUDIT_ENABLE, DECOMMISSIONED_BROKERS, DRAINED_BROKERS, NodeStates, REMOVED_VOTERS,
+    },
     properties::{Property, parse as parse_properties},
     quotas::QuotaConfig,
     registry::REGISTRY_LISTENER,

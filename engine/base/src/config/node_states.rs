@@ -19,10 +19,13 @@ pub const DECOMMISSIONED_BROKERS: &str = "millrace.decommissioned.brokers";
 /// The setting that lists the nodes that have the controller role and do not vote.
 pub const REMOVED_VOTERS: &str = "millrace.removed.voters";
 
+/// The setting that turns the audit log on.
+pub const AUDIT_ENABLE: &str = "millrace.audit.enable";
+
 const LISTS: [&str; 3] = [DRAINED_BROKERS, DECOMMISSIONED_BROKERS, REMOVED_VOTERS];
 
-/// The lists, and the setting that starts a restore, which creates ACLs and so is guarded alike.
-pub(super) const NAMES: [&str; 4] = [LISTS[0], LISTS[1], LISTS[2], TIER_RESTORE];
+/// The lists, and two settings that are guarded alike. One starts a restore, which creates ACLs.
+pub(super) const NAMES: [&str; 5] = [LISTS[0], LISTS[1], LISTS[2], TIER_RESTORE, AUDIT_ENABLE];
 
 /// See the module.
 #[derive(Clone, Debug)]
@@ -89,7 +92,11 @@ impl NodeStates {
 pub(super) fn refuse_at_startup(settings: &Settings) -> Result<(), ConfigError> {
     let Some(given) = NAMES.iter().find_map(|name| settings.get(name)) else { return Ok(()) };
     let name = given.definition.name;
-    let command = if name == TIER_RESTORE { "tier restore" } else { "cluster" };
+    let command = match name {
+        TIER_RESTORE => "tier restore",
+        AUDIT_ENABLE => "configs alter",
+        _ => "cluster",
+    };
     let advice =
         format!("is stored in the cluster; remove it here, and see `millrace {command} --help`");
     Err(ConfigError::new(name, format!("{}: {name} {advice}", given.origin)))

@@ -24,6 +24,9 @@ pub(super) const fn row(
 /// Sorted by name.
 #[rustfmt::skip] // a table: name, rule and default on one line, the description below
 pub(super) const OWN: &[Definition] = &[
+    row("millrace.audit.enable", Rule::Boolean, Some("false"),
+        "Whether the nodes record changes, logins and denials in the topic `__millrace_audit`. Set \
+         it with `millrace configs alter --broker-defaults`. It cannot be set in a file."),
     row("millrace.authentication.timeout.ms", Rule::Integer(Int, 1, INT_MAX), Some("10000"),
         "The time in which a new connection must complete TLS and SASL."),
     row("millrace.ballast.bytes", Rule::Integer(Long, 0, MAX), Some("0"),

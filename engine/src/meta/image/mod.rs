@@ -3,6 +3,7 @@
 //! An image is immutable and shared. A reader keeps its image until it is given a newer one. A new
 //! image per change is cheap, because images share their topics and most of their indexes.
 
+pub(super) mod audit;
 mod changes;
 mod credentials;
 pub(super) mod ignored_settings;

@@ -38,3 +38,6 @@ pub const REGISTRY_LEVEL: u16 = 10;
 
 /// The protocol level from which every node's schema registry applies contexts, rules and aliases.
 pub const REGISTRY_RULES_LEVEL: u16 = 11;
+
+/// The protocol level that added the audit log.
+pub const AUDIT_LEVEL: u16 = 11;

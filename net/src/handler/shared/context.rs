@@ -12,7 +12,7 @@ use std::{
 use millrace_engine::{
     cluster::SharedStatus,
     config::BrokerConfig,
-    io::{Clock, runtime::RealEnv},
+    io::{Clock, race, runtime::RealEnv},
     meta::{Image, MetaHandle},
     shard::{DownloadBudget, OrderedCall, Shard, semaphore::Semaphore},
 };
@@ -34,8 +34,10 @@ use super::{
     wide_responses::WideResponses,
 };
 use crate::{
+    audit::{Actor, AuditLog, Event},
+    limits::AUDIT_COMMIT_WAIT,
     recorder::{LoadBoard, Recorder, Refusal},
-    security::{ListenerSecurity, Login, audit, sasl::DELETED_USER},
+    security::{ListenerSecurity, Login, sasl::DELETED_USER},
     session::{
         Sessions,
         share::ShareSessions,
@@ -206,7 +208,17 @@ impl Peer {
 
     /// Writes a failed login to the audit log.
     pub(crate) fn audit_failure(&self, user: Option<&str>, reason: &str) {
-        audit::failed_login(self.login.listener().name(), self.address, user, reason);
+        self.audit().failed_login(self.login.listener().name(), self.address, user, reason);
+    }
+
+    /// The node's audit log.
+    pub(crate) fn audit(&self) -> &AuditLog {
+        self.login.listener().audit()
+    }
+
+    /// Who it is in an audit event. Only a request has a client ID.
+    pub(crate) fn actor(&self) -> Actor<'_> {
+        Actor::new(self.user(), self.address, self.login.listener().name())
     }
 
     /// Where it is, as Kafka's tools show it: a slash, and the address as Java writes it.
@@ -237,6 +249,11 @@ impl Broker {
     pub(crate) fn report_invalid(&self, peer: &Peer, request: &InvalidRequest) {
         let now_ns = self.shard.env().monotonic_ns();
         self.recorder.refused_because(Refusal::InvalidRequest, peer.address, now_ns, request);
+    }
+
+    /// Records a change, and waits a short time for the event's commit. See [`AuditLog::record`].
+    pub(in crate::handler) async fn record(&self, peer: &Peer, event: &Event<'_>) {
+        race(peer.audit().record(event), self.shard.env().sleep(AUDIT_COMMIT_WAIT)).await;
     }
 
     /// The metadata in force.

@@ -7,10 +7,7 @@ use millrace_engine::{
 };
 
 use super::Peer;
-use crate::{
-    security::audit,
-    wire::{ApiKey, ErrorCode},
-};
+use crate::wire::{ApiKey, ErrorCode};
 
 /// What a client must be allowed to send a request of one API.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -76,7 +73,7 @@ impl<'a> Guard<'a> {
         if self.allows(operation, resource) {
             return Ok(());
         }
-        audit::denied(self.peer.user(), self.peer.address, self.key, operation.name(), &resource);
+        self.peer.audit().denied(&self.peer.actor(), self.key, operation.name(), &resource);
         Err(match resource.kind {
             ResourceType::Topic => ErrorCode::TopicAuthorizationFailed,
             ResourceType::Group => ErrorCode::GroupAuthorizationFailed,

@@ -7,11 +7,15 @@ use std::{net::IpAddr, sync::Arc};
 
 use millrace_engine::{
     acl::{Operation, Resource, ResourceType},
+    config::METRICS_LISTENER,
     meta::{Image, Topic},
 };
 
 use super::refusal::{Refusal, Result};
-use crate::{registry::Caller, security::audit};
+use crate::{
+    audit::{Actor, AuditLog},
+    registry::Caller,
+};
 
 /// Kafka's name for a client that has not logged in.
 const ANONYMOUS: &str = "ANONYMOUS";
@@ -21,6 +25,7 @@ pub(in crate::monitor) struct Viewer {
     /// `None` if the request needed no login.
     user: Option<String>,
     address: IpAddr,
+    audit: AuditLog,
 }
 
 impl Viewer {
@@ -28,8 +33,18 @@ impl Viewer {
         image: Arc<Image>,
         user: Option<String>,
         address: IpAddr,
+        audit: AuditLog,
     ) -> Self {
-        Self { image, user, address }
+        Self { image, user, address, audit }
+    }
+
+    /// The node's audit log, which says whether auditing is on.
+    pub(super) fn audit(&self) -> &AuditLog {
+        &self.audit
+    }
+
+    pub(super) fn actor(&self) -> Actor<'_> {
+        Actor::new(self.user(), self.address, METRICS_LISTENER)
     }
 
     /// The metadata at the time of the request.
@@ -39,7 +54,8 @@ impl Viewer {
 
     /// The same user, for the schema registry.
     pub(super) fn caller(&self) -> Caller {
-        Caller::new(Some(self.image.clone()), self.user.as_deref(), self.address)
+        let origin = (self.address, METRICS_LISTENER);
+        Caller::new(Some(self.image.clone()), self.user.as_deref(), origin, self.audit.clone())
     }
 
     pub(super) fn has_logged_in(&self) -> bool {
@@ -76,7 +92,7 @@ impl Viewer {
             return Ok(());
         }
         let (user, operation) = (self.user(), operation.name());
-        audit::denied(user, self.address, format_args!("HTTP"), operation, &resource);
+        self.audit().denied(&self.actor(), format_args!("HTTP"), operation, &resource);
         Err(Refusal::forbidden(format!(
             "User:{user} lacks the {operation} permission on {resource}. An administrator can \
              change the ACLs with `millrace acls`."

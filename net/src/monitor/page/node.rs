@@ -13,13 +13,13 @@ use millrace_engine::{
 
 use super::writer::{Labels, Number, Page, label};
 use crate::{
+    audit,
     limits::BULK_TOPICS_NAMED_MAX,
     monitor::{
         collector::{Collector, ShardState},
         process,
         view::{Census, View},
     },
-    security::audit::{self, Event},
     wire::SERVED_APIS,
 };
 
@@ -44,9 +44,9 @@ pub(super) fn process(page: &mut Page, view: &View<'_>) {
 
 pub(super) fn security(page: &mut Page, view: &View<'_>) {
     let help = "Connections that failed TLS or a login.";
-    page.one("millrace_authentication_failures_total", help, audit::count(Event::FailedLogin));
+    page.one("millrace_authentication_failures_total", help, audit::failed_logins());
     let help = "Operations that the authorizer denied.";
-    page.one("millrace_authorization_denials_total", help, audit::count(Event::Denial));
+    page.one("millrace_authorization_denials_total", help, audit::denials());
     let expiries = view.security.expiries().into_iter().map(|(listener, store, expiry_s)| {
         ([label("listener", listener), label("store", store)].concat(), expiry_s)
     });
