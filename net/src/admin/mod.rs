@@ -31,7 +31,10 @@ pub(crate) use self::{
 use crate::limits::{
     METRICS_CLIENTS, METRICS_DEADLINE, METRICS_HEADERS, METRICS_POST_DEADLINE, METRICS_REQUEST_BYTES, REPORT_INTERVAL,
 };
-use crate::security::{audit, tls, transport::Transport};
+use crate::{
+    audit::AuditLog,
+    security::{tls, transport::Transport},
+};
 
 /// The pages of a server. Its methods run on its only thread, so they must not wait.
 pub(crate) trait Site: Send + Sync {
@@ -45,6 +48,11 @@ pub(crate) trait Site: Send + Sync {
 
     /// Called every [`REPORT_INTERVAL`].
     fn tick(&self) {}
+
+    /// Where failed TLS handshakes are recorded.
+    fn audit(&self) -> AuditLog {
+        AuditLog::default()
+    }
 }
 
 /// Serves until it is dropped.
@@ -73,7 +81,7 @@ impl Server {
             clients.retain(|(task, is_held)| !task.is_finished() && !is_held.load(Ordering::Relaxed));
             let surplus = (clients.len() + 1).saturating_sub(METRICS_CLIENTS);
             clients.drain(..surplus).for_each(|(oldest, _)| oldest.abort());
-            let opening = open(stream, address, tls.clone(), METRICS_LISTENER);
+            let opening = open(stream, address, tls.clone(), METRICS_LISTENER, site.audit());
             let site = site.clone();
             let is_held = Arc::new(AtomicBool::new(false));
             let hold = is_held.clone();
@@ -114,9 +122,10 @@ pub(crate) async fn open(
     address: IpAddr,
     tls: Option<Arc<tls::Context>>,
     listener: &str,
+    audit: AuditLog,
 ) -> Option<(Transport, Client)> {
     let Some(tls) = tls else { return Some((Box::new(stream), Client { address, user: None })) };
-    let refuse = |reason: &str| audit::failed_login(listener, address, None, reason);
+    let refuse = |reason: &str| audit.failed_login(listener, address, None, reason);
     let accepted = tokio_rustls::TlsAcceptor::from(tls.server_config()).accept(stream).await;
     let accepted = accepted.inspect_err(|error| {
         if error.kind() == io::ErrorKind::InvalidData {
