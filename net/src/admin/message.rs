@@ -1,6 +1,11 @@
 //! Requests and responses as a [`Site`] sees them, and their translation from and to hyper's.
 
-use std::{borrow::Cow, convert::Infallible, net::IpAddr, sync::atomic::{AtomicBool, Ordering}};
+use std::{
+    borrow::Cow,
+    convert::Infallible,
+    net::IpAddr,
+    sync::atomic::{AtomicBool, Ordering},
+};
 
 use http_body_util::{BodyExt, Full, Limited};
 pub(crate) use hyper::StatusCode as Status;
@@ -198,7 +203,15 @@ pub(super) async fn answer(
     };
     let reply = body.map_or_else(Reply::Now, |body| {
         let [host, authorization] = ["host", "authorization"].map(|it| text(&head.headers, it));
-        site.respond(&Request { path, query, host, authorization, is_from_own_script, client, body })
+        site.respond(&Request {
+            path,
+            query,
+            host,
+            authorization,
+            is_from_own_script,
+            client,
+            body,
+        })
     });
     hold.store(head.method == Method::POST && matches!(reply, Reply::Later(_)), Ordering::Relaxed);
     Ok(encode(reply.response().await, is_from_own_script))
@@ -216,7 +229,8 @@ async fn read_json(headers: &HeaderMap, body: Incoming) -> Result<Bytes, Respons
         || !headers.contains_key("x-requested-with")
         || headers.get("sec-fetch-site").is_some_and(|it| it != "same-origin")
     {
-        let line = "A change needs JSON and an X-Requested-With header from the console's own page.";
+        let line =
+            "A change needs JSON and an X-Requested-With header from the console's own page.";
         return Err(Response::line(Status::FORBIDDEN, line));
     }
     let collected = Limited::new(body, METRICS_BODY_BYTES).collect().await;

@@ -29,7 +29,8 @@ pub(crate) use self::{
     message::{Client, Reply, Request, Response, Status, is_local_name},
 };
 use crate::limits::{
-    METRICS_CLIENTS, METRICS_DEADLINE, METRICS_HEADERS, METRICS_POST_DEADLINE, METRICS_REQUEST_BYTES, REPORT_INTERVAL,
+    METRICS_CLIENTS, METRICS_DEADLINE, METRICS_HEADERS, METRICS_POST_DEADLINE,
+    METRICS_REQUEST_BYTES, REPORT_INTERVAL,
 };
 use crate::{
     audit::AuditLog,
@@ -78,7 +79,8 @@ impl Server {
         let ticking = tick(site.clone());
         let mut clients = VecDeque::<(JoinHandle<()>, Arc<AtomicBool>)>::new();
         let accept = move |stream, address| {
-            clients.retain(|(task, is_held)| !task.is_finished() && !is_held.load(Ordering::Relaxed));
+            clients
+                .retain(|(task, is_held)| !task.is_finished() && !is_held.load(Ordering::Relaxed));
             let surplus = (clients.len() + 1).saturating_sub(METRICS_CLIENTS);
             clients.drain(..surplus).for_each(|(oldest, _)| oldest.abort());
             let opening = open(stream, address, tls.clone(), METRICS_LISTENER, site.audit());
@@ -141,9 +143,7 @@ pub(crate) async fn open(
 
 /// Sets `hold` if the site queues a POST request.
 async fn serve(stream: Transport, client: &Client, site: &dyn Site, hold: &AtomicBool) {
-    let service = service_fn(|request| {
-        message::answer(site, client, request, hold)
-    });
+    let service = service_fn(|request| message::answer(site, client, request, hold));
     let connection = http1::Builder::new()
         .keep_alive(false)
         .half_close(true)

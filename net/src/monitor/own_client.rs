@@ -48,7 +48,8 @@ impl OwnClient {
     }
 
     pub(super) fn config(&self, client_id: &str, timeout_ms: u64) -> ClientConfig {
-        let mut config = ClientConfig::new(address_text(&self.advertised_host, self.advertised_port));
+        let mut config =
+            ClientConfig::new(address_text(&self.advertised_host, self.advertised_port));
         client_id.clone_into(&mut config.client_id);
         config.request_timeout_ms = timeout_ms;
         config.connection_setup_timeout_ms = timeout_ms;
@@ -61,8 +62,7 @@ impl OwnClient {
         let (advertised, ip) = (|port| address_text(&self.advertised_host, port), self.local_ip());
         let ports = (self.advertised_port..=u16::MAX).zip(self.bound.port()..=u16::MAX);
         let route = |(outer, inner)| (advertised(outer), SocketAddr::new(ip, inner).to_string());
-        Links::secured(config, security)
-            .with_routes(ports.take(self.ports).map(route).collect())
+        Links::secured(config, security).with_routes(ports.take(self.ports).map(route).collect())
     }
 
     fn local_ip(&self) -> IpAddr {

@@ -10,7 +10,8 @@ use crate::{
 
 #[test]
 fn a_silent_shard_is_stuck_until_it_reports_or_the_node_stops() {
-    let monitor = Monitor::new(Arc::default(), Arc::default(), vec![DiskHealth::new()], None).expect("the defaults are safe");
+    let monitor = Monitor::new(Arc::default(), Arc::default(), vec![DiskHealth::new()], None)
+        .expect("the defaults are safe");
     let (sender, reports) = mpsc::sync_channel(1);
     let counters = Arc::new(ShardCounters::new(1));
     let mut collector = Collector::new(1);
@@ -40,7 +41,8 @@ fn a_silent_shard_is_stuck_until_it_reports_or_the_node_stops() {
 #[test]
 fn a_failed_disk_and_a_shutdown_are_reasons_not_to_be_ready() {
     let disk = DiskHealth::new();
-    let monitor = Monitor::new(Arc::default(), Arc::default(), vec![disk.clone()], None).expect("the defaults are safe");
+    let monitor = Monitor::new(Arc::default(), Arc::default(), vec![disk.clone()], None)
+        .expect("the defaults are safe");
     let reason = || monitor.why_not_ready(None, &Collector::new(1)).expect("it is not ready");
     assert_eq!(reason(), "starting: reading the metadata");
     disk.fail("planted");

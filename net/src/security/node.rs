@@ -169,7 +169,8 @@ impl NodeSecurity {
 
     /// How the console connects to the client listener with this index, on any broker.
     pub(crate) fn user_listener(&self, index: usize) -> Result<UserListener> {
-        let (listener, protocol) = (self.listeners[index].clone(), self.config.listeners[index].protocol);
+        let (listener, protocol) =
+            (self.listeners[index].clone(), self.config.listeners[index].protocol);
         let settings = self.settings(listener.name(), protocol);
         let without_sasl =
             if protocol.has_tls() { SecurityProtocol::Ssl } else { SecurityProtocol::Plaintext };

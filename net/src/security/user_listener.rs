@@ -43,12 +43,14 @@ impl UserListener {
             (Credentials::Password { password, .. }, Mechanism::Plain) => sasl
                 .has_plain_password(user, password)
                 .then(|| SaslCredentials::password(mechanism, user, password)),
-            (Credentials::Token(token), Mechanism::OAuthBearer) => {
-                sasl.user_of_token(token).filter(|it| it == user).map(|_| SaslCredentials::token(token))
-            }
+            (Credentials::Token(token), Mechanism::OAuthBearer) => sasl
+                .user_of_token(token)
+                .filter(|it| it == user)
+                .map(|_| SaslCredentials::token(token)),
             _ => None,
         };
-        let enabled = Mechanism::ALL.into_iter().rev().filter(|it| sasl.mechanisms().any(|own| own == *it));
+        let enabled =
+            Mechanism::ALL.into_iter().rev().filter(|it| sasl.mechanisms().any(|own| own == *it));
         enabled.filter_map(login).map(|it| self.transport.with_login(it)).collect()
     }
 }

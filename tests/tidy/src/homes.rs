@@ -122,7 +122,16 @@ const HOMES: &[(&str, &[&str])] = &[
     ("regex_syntax", &["formats/src/json_schema/"]),
     ("regress", &["formats/src/json_schema/pattern.rs"]),
     ("boon", &["formats/src/json_schema/"]),
-    ("serde", &["bench/src/", "formats/src/", "net/src/monitor/console/changes/", "net/src/registry/", "tools/src/json.rs"]),
+    (
+        "serde",
+        &[
+            "bench/src/",
+            "formats/src/",
+            "net/src/monitor/console/changes/",
+            "net/src/registry/",
+            "tools/src/json.rs",
+        ],
+    ),
     (
         "serde_json",
         &[

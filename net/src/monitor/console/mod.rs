@@ -27,7 +27,10 @@ mod transactions;
 mod viewer;
 mod workers;
 
-use std::{net::SocketAddr, sync::{Arc, OnceLock}};
+use std::{
+    net::SocketAddr,
+    sync::{Arc, OnceLock},
+};
 
 use millrace_engine::config::BrokerConfig;
 use serde_json::Value;

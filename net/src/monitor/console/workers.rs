@@ -35,7 +35,13 @@ impl Workers {
     /// At most `waiting` jobs wait for one of the `threads`.
     pub(super) fn new(client: OwnClient, threads: usize, waiting: usize) -> Self {
         let (queue, jobs) = mpsc::sync_channel(waiting);
-        Self { client, queue, jobs: Arc::new(Mutex::new(jobs)), threads, started: AtomicUsize::new(0) }
+        Self {
+            client,
+            queue,
+            jobs: Arc::new(Mutex::new(jobs)),
+            threads,
+            started: AtomicUsize::new(0),
+        }
     }
 
     /// Queues a job, and never waits.

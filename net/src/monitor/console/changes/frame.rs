@@ -102,7 +102,8 @@ fn preview(plan: &Plan, user: &User, commands: &[String]) -> Value {
         !(viewer.allows(*operation, kind.named(name))
             || creates_any && *operation == Operation::Create)
     });
-    let obstacles = lacking.map(|(operation, kind, name)| viewer.lack(*operation, kind.named(name)));
+    let obstacles =
+        lacking.map(|(operation, kind, name)| viewer.lack(*operation, kind.named(name)));
     json!({
         "title": plan.title,
         "items": Vec::from_iter(plan.items.iter().map(super::Item::json)),
@@ -119,8 +120,7 @@ fn preview(plan: &Plan, user: &User, commands: &[String]) -> Value {
 
 /// It is the same on every node. It catches a stale tab, and is no defence against the user.
 fn digest(plan: &Plan) -> String {
-    let items = plan.items.iter();
-    let items = items.map(|it| (&it.name, it.old.as_ref().filter(|_| !plan.old_values_move), &it.new));
+    let items = plan.items.iter().map(|it| (&it.name, &it.old, &it.new));
     let state = (Vec::from_iter(items), plan.basis.to_string());
     format!("{:016x}", BuildHasherDefault::<DefaultHasher>::default().hash_one(state))
 }

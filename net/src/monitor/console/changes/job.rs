@@ -32,8 +32,6 @@ pub(super) struct Plan {
     pub(super) title: String,
     /// Without items, there is nothing to apply.
     pub(super) items: Vec<Item>,
-    /// Whether the old values change all the time, so that they cannot make a preview stale.
-    pub(super) old_values_move: bool,
     /// Other state that must stay the same until the plan is applied, such as topic IDs.
     pub(super) basis: Value,
     /// Fields that replace the form's for applying, such as the offsets that "latest" meant.
@@ -56,7 +54,8 @@ pub(super) struct Item {
     pub(super) old: Option<String>,
     /// `None` if it is removed.
     pub(super) new: Option<String>,
-    /// The effect in words. It may differ between the preview and applying.
+    /// The effect in words. Figures that keep changing belong here, because only another name or
+    /// value makes a preview stale.
     pub(super) note: String,
 }
 

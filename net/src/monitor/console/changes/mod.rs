@@ -173,5 +173,7 @@ fn dispatch(body: &[u8], context: Context) -> Result<Value> {
     let order: Order = serde_json::from_slice(body)
         .map_err(|why| Refusal::invalid(format!("The request is invalid: {why}")))?;
     let job = JOBS.iter().find(|(name, _)| *name == order.job);
-    job.ok_or_else(|| Refusal::not_found("There is no such job. Reload the page."))?.1(order, context)
+    job.ok_or_else(|| Refusal::not_found("There is no such job. Reload the page."))?.1(
+        order, context,
+    )
 }

@@ -26,8 +26,9 @@ impl Mode {
         let Some(address) = address.filter(|_| config.metrics.console_changes) else {
             return Ok(Self::Off);
         };
-        let (with_sasl, others): (Vec<_>, Vec<_>) =
-            candidates(config)?.into_iter().partition(|it| config.listeners[*it].protocol.has_sasl());
+        let (with_sasl, others): (Vec<_>, Vec<_>) = candidates(config)?
+            .into_iter()
+            .partition(|it| config.listeners[*it].protocol.has_sasl());
         let load = |indexes: &[usize]| -> Result<Vec<_>, String> {
             indexes.iter().map(|index| security.user_listener(*index)).collect()
         };
@@ -73,7 +74,11 @@ impl Mode {
 fn candidates(config: &BrokerConfig) -> Result<Vec<usize>, String> {
     let (all, first) = (0..config.listeners.len(), config.inter_broker_index());
     let Some(name) = config.console_listener_name() else {
-        return Ok(all.clone().filter(|it| *it == first).chain(all.filter(|it| *it != first)).collect());
+        return Ok(all
+            .clone()
+            .filter(|it| *it == first)
+            .chain(all.filter(|it| *it != first))
+            .collect());
     };
     let index = config.listeners.iter().position(|it| it.name.eq_ignore_ascii_case(&name));
     index.map(|index| vec![index]).ok_or_else(|| {

@@ -12,7 +12,7 @@ use serde_json::json;
 use super::{Command, Item, Job, Plan, Report, User};
 use crate::{
     client::{
-        admin::{ActiveMembers, Admin, Fetch, GroupKind, PartitionOffsets, ResetTarget},
+        admin::{Admin, Fetch, GroupKind, PartitionOffsets, ResetTarget},
         config::IsolationLevel,
         error::{ClientError, Result},
         group::{Offsets, Partitions},
@@ -22,13 +22,16 @@ use crate::{
 
 type Key = (Arc<str>, i32);
 
-/// By topic and partition. `None` deletes the committed offset.
+/// New offsets. `None` deletes the committed one.
+type New = BTreeMap<Key, Option<i64>>;
+
+/// The same by topic and partition, for JSON.
 type Each = BTreeMap<String, BTreeMap<i32, Option<i64>>>;
 
 /// Such as `{"group": "g", "topic": "t", "to": "earliest"}`, or
 /// `{"group": "g", "to": "offsets", "offsets": {"t": {"0": 17, "1": null}}}`.
 #[derive(Deserialize)]
-#[serde(rename_all = "camelCase", deny_unknown_fields)]
+#[serde(deny_unknown_fields)]
 pub(super) struct Reset {
     group: String,
     /// Whether a group that does not exist is created as a share group.
@@ -43,9 +46,6 @@ pub(super) struct Reset {
     value: i64,
     #[serde(default)]
     offsets: Each,
-    /// Whether `offsets` were computed from the committed ones.
-    #[serde(default)]
-    is_relative: bool,
 }
 
 #[derive(Clone, Copy, Deserialize, PartialEq, Eq)]
@@ -61,28 +61,20 @@ enum To {
     Offsets,
 }
 
-pub(super) struct Work {
-    kind: GroupKind,
-    members: ActiveMembers,
-    new: BTreeMap<Key, Option<i64>>,
-}
-
 impl Job for Reset {
-    type Work = Work;
+    type Work = (GroupKind, New);
 
     fn commands(&self) -> Vec<Command> {
-        self.commands_for(&self.offsets, self.to, ActiveMembers::Refuse)
+        self.commands_for(&self.offsets, self.to)
     }
 
-    fn plan(&self, user: &mut User) -> Result<(Plan, Work)> {
-        let (kind, members) = self.find_group(&mut user.admin)?;
+    fn plan(&self, user: &mut User) -> Result<(Plan, Self::Work)> {
+        let kind = self.inactive_kind(&mut user.admin)?;
         let committed = user.admin.survey_group(&self.group, kind, false)?.offsets;
         let old = |key: &Key| committed.get(key).map(|it| it.offset);
         let (mut new, mut warnings) = self.targets(user, &committed)?;
         let pinned = nested(new.iter().map(|(key, new)| (key, *new)));
-        let is_running = members == ActiveMembers::Rejoin;
-        // A running group may have left an offset by the time that it is stored.
-        new.retain(|key, new| *new != old(key) || is_running && new.is_some());
+        new.retain(|key, new| *new != old(key));
         let mut needs = vec![(Operation::Read, ResourceType::Group, self.group.clone())];
         if new.values().any(Option::is_none) {
             needs.push((Operation::Delete, ResourceType::Group, self.group.clone()));
@@ -95,73 +87,61 @@ impl Job for Reset {
         let mut undo = nested(new.keys().map(|key| (key, old(key))));
         if kind == GroupKind::Share {
             undo.values_mut().for_each(|it| it.retain(|_, old| old.is_some()));
-            warnings.push("The group forgets its delivery counts, and which later records it has \
-                           finished. An undo does not restore those.".to_owned());
+            warnings.push(
+                "The group forgets its delivery counts, and which later records it has \
+                           finished. An undo does not restore those."
+                    .to_owned(),
+            );
         }
-        warnings.extend(is_running.then(|| RUNNING.to_owned()));
-        let is_relative = self.is_relative || matches!(self.to, To::Shift | To::Skip);
         let to = if self.to == To::Skip { To::Offsets } else { self.to };
         let share = kind == GroupKind::Share;
         let undo = json!({ "group": self.group, "share": share, "to": "offsets", "offsets": undo });
         let plan = Plan {
             title: format!("Reset the offsets of the group {}", self.group),
             items: items(&mut user.admin, &new, &committed),
-            old_values_move: is_running && !is_relative,
-            basis: json!([topic_ids, kind.name(), is_running]),
-            commands: Some(self.commands_for(&pinned, to, members)),
-            pinned: json!({ "to": "offsets", "offsets": pinned, "isRelative": is_relative }),
+            basis: json!([topic_ids, kind.name()]),
+            commands: Some(self.commands_for(&pinned, to)),
+            pinned: json!({ "to": "offsets", "offsets": pinned }),
             warnings,
             confirmation: None,
             needs,
             undo: Some(("reset-offsets", undo)),
         };
-        Ok((plan, Work { kind, members, new }))
+        Ok((plan, (kind, new)))
     }
 
-    fn apply(&self, Work { kind, members, new }: Work, user: &mut User) -> Result<Report> {
+    fn apply(&self, (kind, new): Self::Work, user: &mut User) -> Result<Report> {
         let (stored, deleted) = split(&new);
         let (admin, group) = (&mut user.admin, &self.group);
-        let stored = (!stored.is_empty()).then(|| admin.reset_offsets(group, kind, &stored, members));
+        let stored = (!stored.is_empty()).then(|| admin.reset_offsets(group, kind, &stored));
         let deleted = (!deleted.is_empty()).then(|| admin.delete_group_offsets(group, &deleted));
-        let result = |(key, new): (&Key, &Option<i64>)| {
-            match if new.is_some() { &stored } else { &deleted } {
+        let result =
+            |(key, new): (&Key, &Option<i64>)| match if new.is_some() { &stored } else { &deleted }
+            {
                 Some(Ok(errors)) => errors.get(key).cloned().map_or(Ok(()), Err),
                 Some(Err(error)) => Err(error.clone()),
                 None => Ok(()),
-            }
-        };
+            };
         Ok(new.iter().map(result).collect())
     }
 }
 
-const RUNNING: &str = "The group is running. Its members are removed, and they rejoin at the new \
-    offsets. A consumer that assigns partitions itself ignores the reset, and may overwrite it.";
-
 impl Reset {
-    fn find_group(&self, admin: &mut Admin) -> Result<(GroupKind, ActiveMembers)> {
-        let found = match admin.group_details(&self.group, None) {
-            Err(error) if error.is_unknown_group() => {
-                let kind = if self.share { GroupKind::Share } else { GroupKind::Consumer };
-                return Ok((kind, ActiveMembers::Refuse));
-            }
-            found => found?,
-        };
-        match (found.kind, found.group.members.is_empty()) {
-            (kind, true) => Ok((kind, ActiveMembers::Refuse)),
-            (GroupKind::Consumer, false) => Ok((found.kind, ActiveMembers::Rejoin)),
-            (kind, false) => Err(ClientError::invalid(format!(
-                "This {} group has active members. Stop them first.",
-                kind.name()
-            ))),
+    /// Fails if the group has members, which would ignore the reset.
+    fn inactive_kind(&self, admin: &mut Admin) -> Result<GroupKind> {
+        match admin.group_details(&self.group, None) {
+            Err(error) if error.is_unknown_group() && self.share => Ok(GroupKind::Share),
+            Err(error) if error.is_unknown_group() => Ok(GroupKind::Consumer),
+            Err(error) => Err(error),
+            Ok(found) if found.group.members.is_empty() => Ok(found.kind),
+            Ok(_) => Err(ClientError::invalid(
+                "The group has active members, which would ignore a reset. Stop them first.",
+            )),
         }
     }
 
     /// The new offsets, and a warning for each that is not the requested one.
-    fn targets(
-        &self,
-        user: &mut User,
-        committed: &Offsets,
-    ) -> Result<(BTreeMap<Key, Option<i64>>, Vec<String>)> {
+    fn targets(&self, user: &mut User, committed: &Offsets) -> Result<(New, Vec<String>)> {
         let given = self.offsets.iter().flat_map(|(topic, all)| {
             all.iter().map(move |(index, offset)| ((Arc::from(&**topic), *index), *offset))
         });
@@ -173,9 +153,12 @@ impl Reset {
             (To::Skip, ..) | (_, None, Some(_)) => {
                 return Err(ClientError::invalid("Choose a topic and one of its partitions."));
             }
-            (_, Some(topic), None) => {
-                user.topic(topic)?.partitions.iter().map(|it| (topic.into(), it.partition)).collect()
-            }
+            (_, Some(topic), None) => user
+                .topic(topic)?
+                .partitions
+                .iter()
+                .map(|it| (topic.into(), it.partition))
+                .collect(),
             (_, None, None) => committed.keys().cloned().collect(),
         };
         let target = match self.to {
@@ -199,14 +182,11 @@ impl Reset {
         Ok((new.collect(), plan.notes.into_values().collect()))
     }
 
-    fn commands_for(&self, offsets: &Each, to: To, members: ActiveMembers) -> Vec<Command> {
+    fn commands_for(&self, offsets: &Each, to: To) -> Vec<Command> {
         let reset = |topic: Option<String>| {
             let mut command = Command::new("groups reset-offsets").option("group", &self.group);
             if self.share {
                 command = command.flag("share");
-            }
-            if members == ActiveMembers::Rejoin {
-                command = command.flag("rejoin");
             }
             match topic {
                 Some(topic) => command.option("topic", topic),
@@ -248,14 +228,14 @@ fn nested<'a>(offsets: impl Iterator<Item = (&'a Key, Option<i64>)>) -> Each {
 }
 
 /// The offsets to store, and those to delete.
-fn split(new: &BTreeMap<Key, Option<i64>>) -> (PartitionOffsets, Partitions) {
+fn split(new: &New) -> (PartitionOffsets, Partitions) {
     let stored = new.iter().filter_map(|(key, offset)| Some((key.clone(), (*offset)?)));
     let deleted = new.iter().filter(|it| it.1.is_none()).map(|it| it.0.clone());
     (stored.collect(), deleted.collect())
 }
 
 /// Each time costs a fetch, so only the first items get one, and none after an error.
-fn items(admin: &mut Admin, new: &BTreeMap<Key, Option<i64>>, committed: &Offsets) -> Vec<Item> {
+fn items(admin: &mut Admin, new: &New, committed: &Offsets) -> Vec<Item> {
     let mut fetches = CONSOLE_ROWS;
     let item = |(key, new): (&Key, &Option<i64>)| {
         let old = committed.get(key).map(|it| it.offset);
@@ -290,11 +270,12 @@ fn items(admin: &mut Admin, new: &BTreeMap<Key, Option<i64>>, committed: &Offset
 fn next_record(admin: &mut Admin, key: &Key, mut from: i64) -> Result<Option<(i64, i64)>> {
     for _ in 0..CONSOLE_ROWS {
         let level = IsolationLevel::ReadUncommitted;
-        let mut batches = match admin.fetch_once((&key.0, key.1), from, CONSOLE_FETCH_BYTES / 32, level)? {
-            Fetch::Batches(batches) => batches.capped(CONSOLE_BATCH_BYTES),
-            Fetch::StartsAt(_) => break,
-            Fetch::Ended => return Ok(None),
-        };
+        let mut batches =
+            match admin.fetch_once((&key.0, key.1), from, CONSOLE_FETCH_BYTES / 32, level)? {
+                Fetch::Batches(batches) => batches.capped(CONSOLE_BATCH_BYTES),
+                Fetch::StartsAt(_) => break,
+                Fetch::Ended => return Ok(None),
+            };
         while let Some(header) = batches.peek() {
             let mut first = None;
             let read = batches.next_batch(from, &mut |record| {

@@ -175,14 +175,15 @@ function commandBlock(commands) {
 async function preview(job, form, back) {
   const isCurrent = draw("loading", "Preparing the preview…", null);
   const backButton = back && button("back", "Back", back);
+  const again = () => preview(job, form, back);
   const plan = await post("preview", { job, form }).catch((error) => {
-    if (isCurrent()) draw("failed", "There is no preview", paragraph(error.message), backButton);
+    const buttons = [backButton, button("again", "Try again", again, true)];
+    if (isCurrent()) draw("failed", "There is no preview", paragraph(error.message), buttons);
   });
   if (!isCurrent()) return;
   const { title = "Run this command instead", items, warnings = [], obstacles, confirmation } = plan;
   const order = { job, form: { ...form, ...plan.pinned }, state: plan.state, action: plan.action, confirmation };
   const canApply = items?.length > 0 && obstacles.length === 0;
-  const again = () => preview(job, form, back);
   const main = button("apply", "Apply", () => apply(title, order, again), true);
   main.disabled = !canApply || Boolean(confirmation);
   const typed = html("input", { id: "change-confirmation", autocomplete: "off" });
