@@ -11,6 +11,7 @@ const FILES: &[(&str, &str)] = files![
     "index.html",
     "console.css",
     "icon.svg",
+    "address.js",
     "api.js",
     "charts.js",
     "console.js",

@@ -36,8 +36,9 @@ struct Range {
     partition: i32,
     from: i64,
     to: i64,
-    /// The time of the first record read, a match or not. The page merges partitions by it.
-    first_time_ms: Option<i64>,
+    /// The times of the first and the last record read, a match or not. The page merges
+    /// partitions by them.
+    times_ms: Option<(i64, i64)>,
 }
 
 impl Range {
@@ -46,7 +47,7 @@ impl Range {
         let (partition, offsets) = text.split_once(':')?;
         let (from, to) = offsets.split_once(':')?;
         let (partition, from, to) = (partition.parse().ok()?, from.parse().ok()?, to.parse().ok()?);
-        (0..=to).contains(&from).then_some(Self { partition, from, to, first_time_ms: None })
+        (0..=to).contains(&from).then_some(Self { partition, from, to, times_ms: None })
     }
 }
 
@@ -164,7 +165,7 @@ impl Scan {
         let from = optional(request, "offset")?
             .filter(|it| (0..i64::MAX).contains(it))
             .ok_or_else(invalid)?;
-        let ranges = vec![Range { partition, from, to: from + 1, first_time_ms: None }];
+        let ranges = vec![Range { partition, from, to: from + 1, times_ms: None }];
         Ok(Self { source, ranges, filter: Filter::All, each: 1, form, decoder: None })
     }
 
@@ -193,8 +194,12 @@ impl Scan {
                 break;
             }
             let problem = self.read(admin, &mut range, &mut found).err().map(|it| explain(&it));
-            let Range { from, first_time_ms, .. } = range;
-            reached.push(json!({ "from": from, "firstTimeMs": first_time_ms, "problem": problem }));
+            reached.push(json!({
+                "from": range.from,
+                "firstTimeMs": range.times_ms.map(|it| it.0),
+                "lastTimeMs": range.times_ms.map(|it| it.1),
+                "problem": problem,
+            }));
         }
         let Findings { records, skipped, bytes, .. } = found;
         Ok(json!({ "records": records, "reached": reached, "skipped": skipped, "bytes": bytes }))
@@ -251,8 +256,10 @@ impl Scan {
             let is_read = header.size_bytes() <= CONSOLE_BATCH_BYTES
                 && batches
                     .next_batch(range.from, &mut |record| {
-                        range.first_time_ms.get_or_insert(record.timestamp_ms);
+                        let time_ms = record.timestamp_ms;
+                        let times_ms = range.times_ms.get_or_insert((time_ms, time_ms));
                         if record.offset < next {
+                            times_ms.1 = time_ms;
                             next = self.visit(record, found).unwrap_or(next);
                         }
                     })

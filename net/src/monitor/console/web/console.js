@@ -1,38 +1,46 @@
 // Chooses the view that the URL names, and polls this node for it.
-/* global document, location, window */
+/* global document, window */
 
+import { address, href, remember } from "./address.js";
 import { Refusal, load } from "./api.js";
+import { visible } from "./contents.js";
 import { drawAcls, drawGroup, drawReassignments } from "./details.js";
 import { drawSettings, drawSubscriptions, drawTransactions } from "./details.js";
 import { byId, html, note, show, span } from "./dom.js";
 import { drawGroups, drawPartitions, drawTopics } from "./lists.js";
 import { drawOverview } from "./overview.js";
-import { pageOf, turnTo } from "./parts.js";
+import { pageOf, turnBy, turnTo } from "./parts.js";
 import { closeRecords, openRecords } from "./records.js";
 import { drawSchema, drawSubjects } from "./schemas.js";
 import { drawShards } from "./shards.js";
 
 const POLL_MS = 1000;
-const TOPIC_VIEWS = { partitions: "Partitions", records: "Records", settings: "Settings" };
-const CLUSTER_VIEWS = ["shards", "transactions", "schemas", "reassignments", "acls", "subscriptions"];
+const TOPIC_VIEWS = {
+  partitions: "Partitions",
+  groups: "Groups",
+  records: "Records",
+  settings: "Settings",
+};
+/** The tab that is marked for a view that has none. */
+const PARENTS = { group: "groups", schema: "schemas" };
 
 /** @type {(id: string, name?: string) => Promise<any>} */
 const loadPage = (id, name = "") => load(id, { name, page: pageOf(id) });
 
 /** @type {(id: string) => Promise<any>} */
-const loadFiltered = (id) => loadPage(id, byId(`${id}-filter`).value);
+const loadFiltered = (id) => loadPage(id, address().filter ?? "");
 
 /**
- * How each view is loaded and drawn. The records load themselves.
+ * How each view is loaded and drawn. The overview comes with the header, and the records load
+ * themselves. A view also has a `data-view` element, and most have a `data-tab` link.
  * @type {Record<string, [(name: string) => Promise<any>, (loaded: any) => void]>}
  */
 const VIEWS = {
-  overview: [
-    () => Promise.all([loadFiltered("groups"), loadFiltered("topics")]),
-    ([groups, topics]) => {
-      drawGroups(groups);
-      drawTopics(topics);
-    },
+  overview: [async () => null, () => {}],
+  topics: [() => loadFiltered("topics"), drawTopics],
+  groups: [
+    (topic) => load("groups", { name: address().filter ?? "", topic, page: pageOf("groups") }),
+    drawGroups,
   ],
   partitions: [(name) => loadPage("partitions", name), drawPartitions],
   records: [async () => null, () => {}],
@@ -55,13 +63,13 @@ const VIEWS = {
  * @returns {{view: string, name: string, version?: string}}
  */
 function route() {
-  const parameters = new URLSearchParams(location.hash.slice(1));
-  const [view, topic, group] = ["view", "topic", "group"].map((key) => parameters.get(key));
+  const { view, topic, group, subject, version = "", shard = "" } = address();
   if (topic) return { view: Object.hasOwn(TOPIC_VIEWS, view) ? view : "partitions", name: topic };
-  if (group !== null) return { view: "group", name: group };
-  const [subject, version] = ["subject", "version"].map((key) => parameters.get(key) ?? "");
+  if (group !== undefined) return { view: "group", name: group };
   if (subject) return { view: "schema", name: subject, version };
-  return { view: CLUSTER_VIEWS.includes(view) ? view : "overview", name: parameters.get("shard") ?? "" };
+  const hasTab = [...byId("tabs").children].some((it) => it.dataset.tab === view);
+  const first = document.body.classList.contains("restricted") ? "topics" : "overview";
+  return { view: view && hasTab ? view : first, name: view === "shards" ? shard : "" };
 }
 
 /**
@@ -115,24 +123,26 @@ const refreshView = poller(
 
 /** @type {(view: string, name: string) => void} */
 function drawSubject(view, name) {
-  const isTopic = Object.hasOwn(TOPIC_VIEWS, view);
+  const isTopic = Boolean(address().topic);
   const kind = isTopic ? "Topic " : { group: "Group ", schema: "Subject " }[view];
   byId("subject").hidden = !kind;
-  show("subject-name", span("", kind ?? ""), name);
+  show("subject-name", span("", kind ?? ""), visible(name));
   const tab = ([id, label]) => {
-    const href = `#topic=${encodeURIComponent(name)}&view=${id}`;
-    return html("a", { href, ...(id === view && { "aria-current": "page" }) }, label);
+    const current = id === view && { "aria-current": "page" };
+    return html("a", { href: href({ topic: name, view: id }), ...current }, label);
   };
   show("subject-tabs", isTopic ? Object.entries(TOPIC_VIEWS).map(tab) : null);
+  show("groups-title", isTopic ? "Its groups" : "Groups");
+  const own = isTopic ? "topics" : (PARENTS[view] ?? view);
+  for (const it of byId("tabs").children) it.ariaCurrent = it.dataset.tab === own ? "page" : null;
 }
 
 function navigate() {
   const { view, name } = route();
   for (const it of document.querySelectorAll("[data-view]")) it.hidden = it.dataset.view !== view;
-  for (const it of byId("tabs").children) it.ariaCurrent = it.dataset.tab === view ? "page" : null;
+  for (const it of filters) it.value = address()[it.dataset.address] ?? "";
   // These show one topic or group, and must not be taken for those of the next.
-  for (const id of ["partitions", "members", "offsets"]) {
-    turnTo(id, 0);
+  for (const id of ["partitions", "groups", "members", "offsets"]) {
     show(id);
     show(`${id}-pages`);
   }
@@ -141,21 +151,24 @@ function navigate() {
   document.body.classList.remove("refused");
   note("refusal", null);
   drawSubject(view, name);
-  if (view === "records") openRecords(name, new URLSearchParams(location.hash.slice(1)));
+  if (view === "records") openRecords(name);
   else closeRecords();
   window.scrollTo(0, 0);
   refreshView();
 }
 
-for (const id of ["groups", "topics", "acls", "schemas"]) {
-  byId(`${id}-filter`).addEventListener("input", () => {
-    turnTo(id, 0);
+/** Each has its value in the field of the address that it names, and filters its view's table. */
+const filters = document.querySelectorAll("[data-view] [data-address]");
+for (const it of filters) {
+  it.addEventListener("input", () => {
+    remember({ [it.dataset.address]: it.value || null });
+    turnTo(route().view, 0);
     refreshView();
   });
 }
 document.addEventListener("click", ({ target: { dataset } }) => {
   if (!dataset?.table) return;
-  turnTo(dataset.table, pageOf(dataset.table) + Number(dataset.step));
+  turnBy(dataset.table, Number(dataset.step));
   refreshView();
 });
 window.addEventListener("hashchange", navigate);

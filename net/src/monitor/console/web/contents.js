@@ -9,6 +9,8 @@
 
 /** Control characters, and those that are invisible or change the direction of text. */
 const HIDDEN = /[\p{Cc}\p{Zl}\p{Zp}\p{Bidi_Control}\u200b\ufeff]/gu;
+/** In a name, also the joiners and selectors that a text needs, and spaces that look like none. */
+const HIDDEN_IN_NAME = /[\p{Cc}\p{Cf}\p{Cs}\p{Default_Ignorable_Code_Point}]|[^\P{Z} ]|^ | $/gu;
 const BINARY = /[^\P{Cc}\t\n\r]/u;
 const JSON_TOKEN = /"(?:[^"\\]|\\.)*"?|[{[]\s*[}\]]|[{}[\],:]|[^\s"{}[\],:]+/gs;
 const INDENT_MAX = 32;
@@ -28,12 +30,21 @@ function decode(bytes, isCut, fatal) {
   }
 }
 
-/** @type {(text: string, isBlock: boolean) => string} */
-export function escaped(text, isBlock) {
-  const names = { "\n": isBlock ? "\n" : "\\n", "\t": isBlock ? "\t" : "\\t", "\r": "\\r" };
-  const code = (it) => `\\u${it.charCodeAt(0).toString(16).padStart(4, "0")}`;
-  return text.replace(HIDDEN, (it) => names[it] ?? code(it));
-}
+/** @type {(character: string) => string} As JSON spells it. */
+const escape = (character) =>
+  ({ "\n": "\\n", "\t": "\\t", "\r": "\\r" })[character] ??
+  character.replace(/./gs, (it) => `\\u${it.charCodeAt(0).toString(16).padStart(4, "0")}`);
+
+/** @type {(text: string, isBlock: boolean) => string} A block keeps its lines and tabs. */
+export const escaped = (text, isBlock) =>
+  text.replace(HIDDEN, (it) => (isBlock && "\n\t".includes(it) ? it : escape(it)));
+
+/**
+ * A name that a client has chosen, with its control, direction and invisible characters spelled
+ * out. Every view and dialog shows names through this.
+ * @type {(name: string) => string}
+ */
+export const visible = (name) => name.replace(HIDDEN_IN_NAME, escape);
 
 /**
  * Text that has been cut cannot be parsed, so its start decides.

@@ -1,6 +1,8 @@
 // Builds and updates elements. Every string becomes a text node, never markup.
 /* global document */
 
+import { escaped } from "./contents.js";
+
 /** @typedef {Node | string | null | Child[]} Child */
 /** @typedef {Record<string, string | number>} Attributes */
 
@@ -39,8 +41,22 @@ function patch(parent, children) {
   while (parent.childNodes.length > children.length) parent.lastChild.remove();
 }
 
-/** @type {(id: string, ...children: Child[]) => void} */
-export const show = (id, ...children) => patch(byId(id), [...html("div", {}, children).childNodes]);
+/** @type {(control: HTMLElement) => string} What a link or a button stands for. */
+const purpose = (control) =>
+  JSON.stringify([control.getAttribute("href"), control.dataset, control.closest("tr")?.dataset]);
+
+/**
+ * If the link or button with the focus has to be replaced, its successor gets the focus.
+ * @type {(id: string, ...children: Child[]) => void}
+ */
+export function show(id, ...children) {
+  const focused = document.activeElement;
+  const wanted = byId(id).contains(focused) && purpose(focused);
+  patch(byId(id), [...html("div", {}, children).childNodes]);
+  if (!wanted || focused.isConnected) return;
+  const controls = [...byId(id).querySelectorAll(focused.localName)];
+  controls.find((it) => purpose(it) === wanted)?.focus({ preventScroll: true });
+}
 
 /**
  * Shows `text` in the element `id`, or hides the element if there is none.
@@ -48,5 +64,5 @@ export const show = (id, ...children) => patch(byId(id), [...html("div", {}, chi
  */
 export function note(id, text) {
   byId(id).hidden = !text;
-  show(id, text || null);
+  show(id, text ? escaped(text, true) : null);
 }

@@ -1,6 +1,7 @@
 // The parts that all views share: node colours, names, links, bars and tables with pages.
 
-import { escaped } from "./contents.js";
+import { address, href, remember } from "./address.js";
+import { visible } from "./contents.js";
 import { html, show, span } from "./dom.js";
 import { count } from "./units.js";
 
@@ -9,20 +10,26 @@ import { count } from "./units.js";
 
 const COLOURS = 6;
 
+/** A table shows at most this many characters of each end of a name. A topic's name fits. */
+const NAME_END = 128;
+
 /** @type {number[]} */
 let nodeIds = [];
 
 /**
- * The page that each table shows, by the ID of its element.
+ * The page that each table shows, by the ID of its element. The address may ask for a later one.
  * @type {Map<string, number>}
  */
 const pages = new Map();
 
-/** @type {(id: string) => number} */
-export const pageOf = (id) => pages.get(id) ?? 0;
+/** @type {(id: string) => number} The page to load for a table. The address counts from 1. */
+export const pageOf = (id) => Math.max(Number.parseInt(address()[`${id}Page`]) - 1 || 0, 0);
 
 /** @type {(id: string, page: number) => void} */
-export const turnTo = (id, page) => void pages.set(id, page);
+export const turnTo = (id, page) => remember({ [`${id}Page`]: page > 0 ? page + 1 : null });
+
+/** @type {(id: string, step: number) => void} */
+export const turnBy = (id, step) => turnTo(id, pages.get(id) + step);
 
 /**
  * Sets the nodes, whose order decides their colours.
@@ -38,8 +45,13 @@ export const colour = (node) =>
 /** @type {(node: number, isIn?: boolean) => Child} */
 export const chip = (node, isIn = true) =>
   span(`chip ${isIn ? colour(node) : "offline"}`, String(node));
-/** @type {(text: string) => Child} */
-export const name = (text) => html("span", { class: "name", title: text }, escaped(text, true));
+
+/** @type {(text: string) => Child} A name in a table. */
+export function name(text) {
+  const isLong = text.length > 2 * NAME_END;
+  const shown = isLong ? `${text.slice(0, NAME_END)}…${text.slice(-NAME_END)}` : text;
+  return span("name", visible(shown));
+}
 
 /**
  * `parts` are pairs of a class and a share of the width.
@@ -84,7 +96,7 @@ export function pager(id, { total, page, pageSize }, note = "") {
  * @type {(kind: "topic" | "group", text: string) => Child}
  */
 export const link = (kind, text) =>
-  html("a", { href: `#${kind}=${encodeURIComponent(text)}` }, name(text));
+  html("a", { href: href({ [kind]: text }) }, text ? name(text) : span("soft", "empty"));
 
 /**
  * The first of `total` names, and how many more there are.

@@ -1,16 +1,20 @@
 // Reads the records of a topic with a series of short requests. All positions are kept here.
 
+import { href } from "./address.js";
 import { Refusal, load, pause, request } from "./api.js";
 
 /**
  * @typedef {import("./contents.js").Field} Field
  * @typedef {{partition: number, offset: number, timeMs: number, key: Field | null,
  *   value: Field | null, headers: [Field, Field | null][], headerCount: number}} KafkaRecord
- * @typedef {{partition: number, from: number, to: number, firstTimeMs?: number | null}} Range
- *   `to` is not in the range. `firstTimeMs` is that of the first record read, a match or not.
+ * @typedef {{partition: number, from: number, to: number, firstTimeMs?: number | null,
+ *   lastTimeMs?: number | null}} Range
+ *   `to` is not in the range. The times are of the first and last record read, a match or not.
  * @typedef {{range: Range, span: number, timeMs: number, waiting: KafkaRecord[]}} Cursor
- *   A partition that is read backwards, `span` offsets at a time, and has been read back to
- *   `timeMs`. The `waiting` records are not shown yet.
+ *   A partition that has been read as far as `timeMs`. Backwards, it is read `span` offsets at a
+ *   time. The `waiting` records are not shown yet, and are in the order of the list.
+ * @typedef {{partition: number, offset: number, start: number, next?: number}} Gap
+ *   The `offset` that was asked for has no record. The partition begins at `start`.
  * @typedef {{name: string, uncommitted: boolean, partition: string, key?: string, text?: string,
  *   from: string, offset: number, timeMs: number | ""}} Query
  */
@@ -19,7 +23,7 @@ import { Refusal, load, pause, request } from "./api.js";
 const PAGE = 50;
 const ROWS_MAX = 500;
 const RANGES_PER_REQUEST = 64;
-/** One step towards older records covers at most this many partitions. */
+/** One step of a merge covers at most this many partitions. */
 const PARTITIONS_PER_STEP = 200;
 const ATTEMPTS = 6;
 const RETRY_MS = 500;
@@ -76,15 +80,19 @@ function merged(records) {
 }
 
 /**
- * The cursor with the newest waiting record, and those that may have a newer unread record.
- * @type {(cursors: Cursor[]) => {newest?: Cursor, unread: Cursor[]}}
+ * The cursor whose waiting record comes next, and those that may have an unread record before it.
+ * Many records share a millisecond, so offsets decide between those.
+ * @type {(cursors: Cursor[], direction: number) => {next?: Cursor, unread: Cursor[]}}
  */
-function compare(cursors) {
-  const time = (cursor) => cursor?.waiting.at(-1)?.timeMs ?? -Infinity;
-  const newest = cursors.reduce((best, it) => (time(it) > time(best) ? it : best), undefined);
-  const open = cursors.filter((it) => it.waiting.length === 0 && it.range.from < it.range.to);
-  const unread = open.filter((it) => it.timeMs > time(newest));
-  return { newest, unread: unread.sort((a, b) => b.timeMs - a.timeMs) };
+function compare(cursors, direction) {
+  const time = ({ waiting, timeMs }) => waiting[0]?.timeMs ?? timeMs;
+  const offset = ({ waiting, range }) =>
+    waiting[0]?.offset ?? (direction > 0 ? range.from : range.to - 1);
+  const order = (a, b) =>
+    time(a) - time(b) || offset(a) - offset(b) || a.range.partition - b.range.partition;
+  const open = cursors.filter((it) => it.waiting.length > 0 || it.range.from < it.range.to);
+  const at = open.sort((a, b) => direction * order(a, b)).findIndex((it) => it.waiting.length > 0);
+  return { next: open[at], unread: at < 0 ? open : open.slice(0, at) };
 }
 
 export class Reader {
@@ -97,6 +105,8 @@ export class Reader {
   #valid = null;
   /** @type {Cursor[] | null} */
   #cursors = null;
+  /** @type {Gap[]} */
+  #gaps = [];
   #isPageComplete = false;
   /** @type {KafkaRecord[]} */
   #rows = [];
@@ -131,7 +141,8 @@ export class Reader {
     const waiting = this.#cursors?.flatMap((it) => it.waiting) ?? [];
     // A search can take long, so it shows matches before their place in the list is certain.
     const matches = this.#isSearch ? [...waiting, ...this.#step.records] : [];
-    const early = this.#isPageComplete ? [] : merged(matches).slice(-PAGE).reverse();
+    const early = this.#isPageComplete ? [] : merged(matches);
+    if (this.#direction < 0) early.reverse();
     return {
       isSearch: this.#isSearch,
       isLive: this.#query.from === "live",
@@ -139,7 +150,8 @@ export class Reader {
       hasUncommitted: this.#query.uncommitted,
       hasMore: this.#ranges === null || left > 0 || waiting.length > 0,
       valid: this.#valid,
-      rows: [...this.#rows, ...early],
+      gaps: this.#gaps,
+      rows: [...this.#rows, ...early.slice(0, PAGE)],
       found: this.#found + matches.length,
       read: this.#total - left + this.#step.offsets,
       total: this.#total,
@@ -149,6 +161,11 @@ export class Reader {
       problems: [...this.#problems],
       skipped: [...this.#skipped],
     };
+  }
+
+  /** 1 if the list goes towards newer records, and -1 if towards older ones. */
+  get #direction() {
+    return this.#query.from === "newest" ? -1 : 1;
   }
 
   get #isSearch() {
@@ -162,18 +179,25 @@ export class Reader {
    */
   async next(signal) {
     if (this.#query.from === "live") return this.#follow(signal);
-    if (this.#ranges === null) {
-      const start = (it) => Math.min(Math.max(it.from, this.#query.offset), it.to);
-      const whole = await this.#lookUp(signal);
-      this.#ranges = whole.map((it) => ({ ...it, from: start(it) }));
-      this.#total = size(this.#ranges);
-      const filled = whole.filter((it) => it.from < it.to);
-      if (this.#total === 0 && filled.length > 0) {
-        const join = (a, b) => ({ from: Math.min(a.from, b.from), to: Math.max(a.to, b.to) });
-        this.#valid = filled.reduce(join);
-      }
+    if (this.#ranges !== null) return this.#merge(signal);
+    const { from, offset } = this.#query;
+    const whole = await this.#lookUp(signal);
+    const start = (it) => Math.min(Math.max(it.from, offset), it.to);
+    this.#ranges = whole.map((it) => ({ ...it, from: start(it) }));
+    this.#total = size(this.#ranges);
+    const filled = whole.filter((it) => it.from < it.to);
+    if (this.#total === 0 && filled.length > 0) {
+      const join = (a, b) => ({ from: Math.min(a.from, b.from), to: Math.max(a.to, b.to) });
+      this.#valid = filled.reduce(join);
     }
-    return this.#query.from === "newest" ? this.#readOlder(signal) : this.#readNewer(signal);
+    await this.#merge(signal);
+    if (from !== "offset") return;
+    // Only the plain list of one partition is sure to begin with the record that was asked for.
+    const isPlain = whole.length === 1 && !this.#isSearch && this.#problems.size === 0;
+    const isFirst = this.#rows[0]?.offset === offset;
+    const next = this.#skipped.size === 0 ? this.#rows[0]?.offset : undefined;
+    const lacking = whole.filter((it) => it.from > offset || (isPlain && !isFirst));
+    this.#gaps = lacking.map((it) => ({ partition: it.partition, offset, start: it.from, next }));
   }
 
   /**
@@ -205,8 +229,8 @@ export class Reader {
    */
   link({ partition, offset }) {
     const { name, uncommitted } = this.#query;
-    const place = `partition=${partition}&offset=${offset}${uncommitted ? "&uncommitted" : ""}`;
-    return `#topic=${encodeURIComponent(name)}&view=records&${place}`;
+    const flag = uncommitted ? "" : null;
+    return href({ topic: name, view: "records", partition, offset, uncommitted: flag });
   }
 
   /** @type {(signal: AbortSignal) => Promise<Range[]>} */
@@ -222,11 +246,11 @@ export class Reader {
 
   /**
    * Reads until there are `wanted` records, and moves the start of each range past what it has
-   * read. A partition that keeps failing is left unfinished.
+   * read. With `isOnce`, each range has only one turn. Returns the ranges that keep failing.
    * @type {(ranges: Range[], wanted: number, signal: AbortSignal,
-   *   take: (records: KafkaRecord[]) => void) => Promise<void>}
+   *   take: (records: KafkaRecord[]) => void, isOnce?: boolean) => Promise<Range[]>}
    */
-  async #scan(ranges, wanted, signal, take) {
+  async #scan(ranges, wanted, signal, take, isOnce = false) {
     const { name, uncommitted, key = "", text = "" } = this.#query;
     const queue = ranges.filter((it) => it.from < it.to);
     const failures = new Map();
@@ -239,13 +263,15 @@ export class Reader {
       const { records, reached, skipped, bytes } = answer;
       signal.throwIfAborted();
       queue.splice(0, reached.length).forEach((range, at) => {
-        const { from, problem, firstTimeMs } = reached[at];
+        const { from, problem, firstTimeMs, lastTimeMs } = reached[at];
         range.from = from;
         range.firstTimeMs ??= firstTimeMs;
+        range.lastTimeMs = lastTimeMs ?? range.lastTimeMs;
         failures.set(range, problem ? (failures.get(range) ?? 0) + 1 : 0);
         if (problem) this.#problems.set(range.partition, problem);
         else this.#problems.delete(range.partition);
-        if (from < range.to && failures.get(range) < ATTEMPTS) queue.push(range);
+        const goesOn = problem ? failures.get(range) < ATTEMPTS : !isOnce;
+        if (from < range.to && goesOn) queue.push(range);
       });
       for (const it of skipped.slice(0, ROWS_MAX - this.#skipped.size)) {
         this.#skipped.add(`${it.from} to ${it.to - 1} of partition ${it.partition}`);
@@ -256,43 +282,49 @@ export class Reader {
       this.#onChange();
       if (reached.every((it) => it.problem)) await pause(RETRY_MS, signal);
     }
-  }
-
-  /** @param {AbortSignal} signal */
-  async #readNewer(signal) {
-    const [earlier, found] = [this.#rows.slice(-ROWS_MAX), []];
-    await this.#scan(this.#ranges, PAGE, signal, (records) => {
-      found.push(...records);
-      this.#found += records.length;
-      this.#rows = [...earlier, ...merged(found)];
-    });
-    // There may be more partitions than fit on a page, so the others come first next time.
-    const shown = new Set(found.map((it) => it.partition));
-    this.#ranges.sort((a, b) => Number(shown.has(a.partition)) - Number(shown.has(b.partition)));
+    return ranges.filter((it) => failures.get(it) === ATTEMPTS);
   }
 
   /**
-   * Merges the partitions by time, newest first. A partition that fails is left out of this page.
+   * Merges a page of the partitions by time. A partition that fails is left out of this page.
    * @param {AbortSignal} signal
    */
-  async #readOlder(signal) {
+  async #merge(signal) {
     const open = this.#ranges.filter((it) => it.from < it.to);
     const span = this.#isSearch ? 1024 : Math.ceil(PAGE / open.length);
-    this.#cursors ??= open.map((range) => ({ range, span, timeMs: Number.MAX_VALUE, waiting: [] }));
+    const timeMs = -this.#direction * Number.MAX_VALUE;
+    this.#cursors ??= open.map((range) => ({ range, span, timeMs, waiting: [] }));
     this.#rows = this.#rows.slice(-ROWS_MAX);
     this.#isPageComplete = false;
     let cursors = this.#cursors;
     for (const goal = this.#found + PAGE; this.#found < goal; ) {
-      const { newest, unread } = compare(cursors);
+      const { next, unread } = compare(cursors, this.#direction);
       if (unread.length > 0) {
-        const failed = await this.#stepBack(unread.slice(0, PARTITIONS_PER_STEP), signal);
+        const step = this.#direction > 0 ? this.#stepOn : this.#stepBack;
+        const failed = await step.call(this, unread.slice(0, PARTITIONS_PER_STEP), signal);
         cursors = cursors.filter((it) => !failed.has(it));
-      } else if (newest) {
-        this.#rows.push(newest.waiting.pop());
+      } else if (next) {
+        this.#rows.push(next.waiting.shift());
         this.#found++;
       } else break;
     }
     this.#isPageComplete = true;
+  }
+
+  /**
+   * Reads some more records after each cursor. Returns the cursors that have failed.
+   * @type {(cursors: Cursor[], signal: AbortSignal) => Promise<Set<Cursor>>}
+   */
+  async #stepOn(cursors, signal) {
+    const take = (records) => {
+      for (const cursor of cursors) {
+        cursor.waiting.push(...records.filter((it) => it.partition === cursor.range.partition));
+        cursor.timeMs = cursor.range.lastTimeMs ?? cursor.timeMs;
+      }
+    };
+    const ranges = cursors.map((it) => it.range);
+    const failed = await this.#scan(ranges, 2 * Math.max(PAGE, ranges.length), signal, take, true);
+    return new Set(cursors.filter((it) => failed.includes(it.range)));
   }
 
   /**
@@ -319,7 +351,7 @@ export class Reader {
       else {
         cursor.range.to = starts[at];
         cursor.timeMs = firstTimeMs ?? cursor.timeMs;
-        cursor.waiting = step.records.filter((it) => it.partition === partition);
+        cursor.waiting = step.records.filter((it) => it.partition === partition).reverse();
         if (step.records.length < PAGE / 2) cursor.span *= 2;
       }
     });

@@ -1,9 +1,12 @@
 // The view of a topic's records: its form, the progress of a read, and cancelling it.
+/* global document */
 
+import { address, remember } from "./address.js";
+import { escaped } from "./contents.js";
 import { byId, html, note, show } from "./dom.js";
 import { Reader } from "./reader.js";
 import { drawRecords, idOf } from "./record-table.js";
-import { bytes, count, plural } from "./units.js";
+import { bytes, count, localTime, plural, zone } from "./units.js";
 
 /** The partitions and the batches that a warning names. */
 const NAMED_MAX = 5;
@@ -46,18 +49,25 @@ function status({ hasBegun, isSearch, isLive, hasMore, rows, found, read, total,
     state.missed > 0 && `Left out ${plural(state.missed, "offset")} to keep up.`,
     state.held > 0 && `Open transactions hold back ${plural(state.held, "offset")}.`,
     state.hasUncommitted && "Records of aborted and open transactions look like committed ones.",
-    isSearch && "A search matches the stored bytes, not the formatted JSON or hex.",
-    isSearch && rows.some((it) => it.value?.decoded) && "It also matches decoded records.",
   ].filter(Boolean).join(" ");
 }
 
+/** @type {(gap: import("./reader.js").Gap) => string} */
+function explainGap({ partition, offset, start, next }) {
+  const missing = `Partition ${partition} has no record to show at offset ${offset}.`;
+  if (start > offset) return `${missing} Its records before offset ${start} have been deleted.`;
+  const causes = "Compaction has removed it, or it is a transaction's marker or aborted record.";
+  return next === undefined ? missing : `${missing} ${causes} The next one is at offset ${next}.`;
+}
+
 /** @type {(state: Reader["state"]) => string} */
-function warning({ problems, skipped }) {
+function warning({ problems, skipped, gaps }) {
   const first = (lines) =>
     lines.length > NAMED_MAX ? [...lines.slice(0, NAMED_MAX), "and more"] : lines;
   const batches = "Skipped batches that are corrupt or too large for the console: offsets";
   return [
     failure?.name !== "AbortError" && failure?.message,
+    ...first(gaps.map(explainGap)),
     ...first(problems.map(([partition, text]) => `Partition ${partition} is not read: ${text}`)),
     skipped.length > 0 && `${batches} ${first(skipped).join(", ")}.`,
   ].filter(Boolean).join("\n");
@@ -78,6 +88,7 @@ function draw() {
 
 async function proceed() {
   const own = (running = new AbortController());
+  const hadFocus = document.activeElement === byId("more");
   failure = null;
   draw();
   const error = await reader.next(own.signal).catch((it) => it);
@@ -85,22 +96,27 @@ async function proceed() {
   if (running !== own) return;
   [running, failure] = [null, error ?? null];
   draw();
+  // The button was hidden meanwhile.
+  if (hadFocus && document.activeElement === document.body) {
+    byId("more").focus({ preventScroll: true });
+  }
 }
 
-function start() {
-  running?.abort();
+/** @type {() => import("./address.js").Fields} What the form asks for, as fields of the address. */
+function asked() {
   const from = fields.from.value;
-  const query = {
-    name: topic,
-    uncommitted: fields.uncommitted.checked,
-    partition: fields.partition.value,
-    from,
-    offset: from === "offset" ? Number(fields.offset.value) : 0,
-    timeMs: from === "time" ? new Date(fields.time.value).getTime() : "",
-    [fields.field.value]: fields.search.value,
+  return {
+    partition: fields.partition.value || null,
+    from: from === "newest" ? null : from,
+    offset: from === "offset" ? fields.offset.value : null,
+    // An instant means the same in every time zone.
+    time: from === "time" ? new Date(fields.time.value).toJSON() : null,
+    key: null,
+    text: null,
+    [fields.field.value]: fields.search.value || null,
+    uncommitted: fields.uncommitted.checked ? "" : null,
+    open: null,
   };
-  [reader, opened] = [new Reader(query, draw), null];
-  return proceed();
 }
 
 /** Shows the field for an offset or a time if the start needs one. */
@@ -108,6 +124,7 @@ function adaptForm() {
   for (const name of ["offset", "time"]) {
     fields[name].parentElement.hidden = fields[name].disabled = fields.from.value !== name;
   }
+  show("zone", zone(new Date(fields.time.value).getTime() || Date.now()));
 }
 
 /** @param {string} id */
@@ -115,6 +132,7 @@ async function toggle(id) {
   const { rows, isLive } = reader.state;
   const record = rows.find((it) => idOf(it) === id);
   const own = (opened = opened?.id === id ? null : { id, record, link: reader.link(record) });
+  if (!isLive) remember({ open: own?.id ?? null });
   // New records would push this one off the screen.
   if (isLive) running?.abort();
   draw();
@@ -142,42 +160,71 @@ async function download(part) {
   }
 }
 
+/** @type {(select: HTMLSelectElement, value?: string) => void} The first is the default. */
+function choose(select, value) {
+  select.selectedIndex = Math.max([...select.options].findIndex((it) => it.value === value), 0);
+}
+
 /**
- * Shows the newest records, or opens the one that the URL's fragment names.
- * @type {(name: string, link: URLSearchParams) => Promise<void>}
+ * Shows the records that the address asks for, and fills the form to match. An offset without
+ * `from` is a link to one record, which is opened.
+ * @type {(name: string) => Promise<void>}
  */
-export async function openRecords(name, link) {
+export async function openRecords(name) {
+  closeRecords();
+  const { partition = "", from, offset = "", time, key, text, format, ...rest } = address();
+  const timeMs = Date.parse(time);
+  const isLink = from === undefined && offset !== "";
   topic = name;
-  form.reset();
-  const place = ["partition", "offset"].map((key) => link.get(key) ?? "");
-  const isLink = place.every((it) => /^\d+$/.test(it));
-  if (isLink) {
-    [fields.partition.value, fields.offset.value, fields.from.value] = [...place, "offset"];
-    fields.uncommitted.checked = link.has("uncommitted");
-  }
+  choose(fields.from, isLink ? "offset" : from);
+  choose(fields.field, key ? "key" : "text");
+  choose(byId("format"), format);
+  fields.partition.value = partition;
+  fields.offset.value = offset;
+  fields.time.value = localTime(timeMs) ?? "";
+  fields.search.value = escaped(key || text || "", false);
+  fields.uncommitted.checked = "uncommitted" in rest;
   adaptForm();
-  const reading = start();
-  const own = reader;
-  await reading;
-  if (!isLink || reader !== own || failure !== null) return;
-  const id = place.map(Number).join(":");
+  if (!form.reportValidity()) return;
+  const start = fields.from.value;
+  const query = {
+    name,
+    uncommitted: fields.uncommitted.checked,
+    partition,
+    from: start,
+    offset: start === "offset" ? Number(offset) : 0,
+    timeMs: start === "time" ? timeMs : "",
+    [fields.field.value]: fields.search.value,
+  };
+  const own = (reader = new Reader(query, draw));
+  await proceed();
+  const id = rest.open ?? (isLink && `${Number(partition)}:${query.offset}`);
+  if (reader !== own || opened !== null || failure !== null) return;
   if (reader.state.rows.some((it) => idOf(it) === id)) return toggle(id);
-  failure = new Error(`Partition ${place[0]} has no record to show at offset ${place[1]}.`);
+  if (!rest.open) return;
+  const [index, place] = rest.open.split(":");
+  failure = new Error(`The record at offset ${place} of partition ${index} is not on this page.`);
   draw();
 }
 
 export function closeRecords() {
   running?.abort();
   [reader, running, opened] = [null, null, null];
-  show("records");
+  ["records", "status"].forEach((id) => show(id));
+  ["records-problem", "progress", "cancel", "more"].forEach((id) => (byId(id).hidden = true));
 }
 
 form.addEventListener("submit", (event) => {
   event.preventDefault();
-  start();
+  remember(asked(), true);
+  openRecords(topic);
 });
 fields.from.addEventListener("change", adaptForm);
-byId("format").addEventListener("change", draw);
+fields.time.addEventListener("input", adaptForm);
+byId("format").addEventListener("change", ({ target }) => {
+  remember({ format: target.selectedIndex > 0 ? target.value : null });
+  draw();
+});
 byId("cancel").addEventListener("click", () => running?.abort());
 byId("more").addEventListener("click", proceed);
 byId("records").addEventListener("click", ({ target }) => {

@@ -38,11 +38,25 @@ export function age(seconds) {
 }
 
 /**
- * A timestamp in the browser's time zone. A producer can send any number, and -1 means none.
+ * A timestamp in the browser's time zone, as a form has it; undefined if it is out of range.
+ * @type {(timeMs: number) => string | undefined}
+ */
+export const localTime = (timeMs) =>
+  new Date(timeMs - new Date(timeMs).getTimezoneOffset() * 60000).toJSON()?.slice(0, -1);
+
+/** @type {(timeMs: number) => string} The browser's time zone at that time, such as UTC+05:30. */
+export function zone(timeMs) {
+  const minutes = -new Date(timeMs).getTimezoneOffset();
+  const clock = new Date(Math.abs(minutes) * 60000).toISOString().slice(11, 16);
+  return minutes === 0 ? "UTC" : `UTC${minutes > 0 ? "+" : "-"}${clock}`;
+}
+
+/**
+ * A timestamp with its zone. A producer can send any number, and -1 means none.
  * @type {(timeMs: number) => string}
  */
 export function time(timeMs) {
-  const local = new Date(timeMs - new Date(timeMs).getTimezoneOffset() * 60000);
-  if (timeMs < 0 || Number.isNaN(local.getTime())) return timeMs === -1 ? NONE : String(timeMs);
-  return local.toISOString().replace("T", " ").replace("Z", "");
+  const local = timeMs >= 0 && localTime(timeMs);
+  if (!local) return timeMs === -1 ? NONE : String(timeMs);
+  return `${local.replace("T", " ")} ${zone(timeMs)}`;
 }
