@@ -66,18 +66,16 @@ impl Browser {
         self.service.topic().view(|view| look(view.store))
     }
 
-    /// The subjects that contain `filter` and are not deleted, which `show` turns into rows.
+    /// The subjects that `filter` accepts and that are not deleted, which `show` turns into rows.
     pub(crate) fn subjects(
         &self,
         caller: &Caller,
-        filter: &str,
+        filter: impl Fn(&str) -> bool,
         show: impl FnOnce(&[&str], &dyn Fn(&&str) -> Value) -> Value,
     ) -> Value {
         self.view(|store| {
             let is_shown = |(name, versions): &(&str, &Versions)| {
-                name.contains(filter)
-                    && versions.values().any(|it| !it.is_deleted)
-                    && caller.sees(name)
+                filter(name) && versions.values().any(|it| !it.is_deleted) && caller.sees(name)
             };
             let names = Vec::from_iter(store.subjects().filter(is_shown).map(|it| it.0));
             show(&names, &|name| {

@@ -17,20 +17,35 @@ use super::{
 };
 use crate::{
     client::{
-        admin::{Admin, GroupDetails, GroupMember},
+        admin::{Admin, GroupDetails, GroupMember, OffsetSpec},
+        config::IsolationLevel,
         group::Partitions,
     },
-    limits::GROUP_LABEL_BYTES_MAX,
+    monitor::lag::GroupLag,
 };
+
+/// The bytes that are sent of each end of a name that a client has chosen.
+const NAME_END_BYTES: usize = 127;
 
 struct Row<'a> {
     partition: &'a (Arc<str>, i32),
     committed: Option<i64>,
     end: Option<i64>,
     lag: Option<i64>,
+    /// The first offset, if none is committed.
+    start: Option<i64>,
     stall: Option<&'a String>,
+    /// How long the committed offset has stood still, if the group is stuck there.
+    stuck_seconds: Option<u64>,
     /// Only a share group has more than one.
     members: &'a [&'a GroupMember],
+}
+
+impl Row<'_> {
+    /// The most that the lag can be without a committed offset.
+    fn uncommitted_records(&self) -> Option<i64> {
+        Some((self.end? - self.start?).max(0))
+    }
 }
 
 /// `page` is that of the partitions, and `member_page` that of the members. As in Kafka, topics
@@ -39,6 +54,7 @@ pub(super) fn describe(
     admin: &mut Admin,
     viewer: &Viewer,
     id: &str,
+    measured: Option<&GroupLag>,
     (page, member_page): (usize, usize),
 ) -> Result<Value> {
     viewer.require(Operation::Describe, ResourceType::Group.named(id))?;
@@ -63,16 +79,29 @@ pub(super) fn describe(
     let all = offsets.keys().chain(owners.keys().copied());
     let partitions: Partitions = all.filter(is_shown).cloned().collect();
     let (ends, _) = high_watermarks(admin, &partitions)?;
+    let committed =
+        |at: &(Arc<str>, i32)| offsets.get(at).map(|it| it.offset).filter(|it| *it >= 0);
+    let fresh: Partitions =
+        partitions.iter().filter(|it| committed(it).is_none()).cloned().collect();
+    let starts =
+        admin.offsets_once(&fresh, OffsetSpec::Earliest, IsolationLevel::ReadUncommitted)?;
+    let stuck = measured.iter().flat_map(|it| &it.stuck);
+    let stuck = stuck.filter(|it| committed(&it.position.0) == Some(it.position.1));
+    let stuck: HashMap<_, _> = stuck.map(|it| (&it.position.0, it.duration.as_secs())).collect();
     let row = |partition| Row {
         partition,
-        committed: offsets.get(partition).map(|it| it.offset).filter(|offset| *offset >= 0),
+        committed: committed(partition),
+        start: starts.get(partition).and_then(|it| Some(it.as_ref().ok()?.offset)),
+        stuck_seconds: stuck.get(partition).copied(),
         end: ends.get(partition).map(|(end, _)| *end),
         lag: progress.lag(partition, ends.get(partition).map(|(end, _)| *end)),
         stall: progress.stalls().get(partition),
         members: owners.get(partition).map(Vec::as_slice).unwrap_or_default(),
     };
     let mut rows: Vec<_> = partitions.iter().map(row).collect();
-    rows.lean_sort_by_key(|row| Reverse((row.stall.is_some(), row.lag)));
+    rows.lean_sort_by_key(|row| {
+        Reverse((row.stall.is_some(), row.stuck_seconds, row.lag.or(row.uncommitted_records())))
+    });
     let uncommitted = rows.iter().filter(|it| !it.members.is_empty() && it.committed.is_none());
     Ok(json!({
         "type": details.kind.name(),
@@ -81,6 +110,7 @@ pub(super) fn describe(
         "coordinator": group.coordinator.node_id,
         "lag": rows.iter().filter_map(|row| row.lag).reduce(i64::saturating_add),
         "uncommitted": uncommitted.count(),
+        "uncommittedRecords": uncommitted_records(rows.iter()),
         "members": members(&details, &rows, member_page),
         "partitions": paged(&rows, page, partition),
     }))
@@ -93,7 +123,10 @@ fn partition(row: &Row<'_>) -> Value {
         "committed": row.committed,
         "end": row.end,
         "lag": row.lag,
+        "start": row.start,
+        "uncommittedRecords": row.uncommitted_records(),
         "stall": row.stall,
+        "stuckSeconds": row.stuck_seconds,
         "members": row.members.len(),
         "memberId": row.members.first().map(|it| cut(&it.member_id)),
         "clientId": row.members.first().map(|it| cut(&it.client_id)),
@@ -111,6 +144,7 @@ fn members(details: &GroupDetails, rows: &[Row<'_>], page: usize) -> Value {
     let mut members: Vec<_> = details.group.members.iter().collect();
     members.lean_sort_by_key(|member| Reverse(share(member).1));
     paged(&members, page, |member| {
+        let is_own = |row: &&Row<'_>| row.members.iter().any(|it| it.member_id == member.member_id);
         let tasks = |role: &str| -> usize {
             let all = details.members.get(&member.member_id).into_iter().flat_map(|it| &it.tasks);
             all.filter(|it| it.role == role).map(|it| it.partitions.len()).sum()
@@ -124,10 +158,18 @@ fn members(details: &GroupDetails, rows: &[Row<'_>], page: usize) -> Value {
             "activeTasks": tasks("active"),
             "standbyTasks": tasks("standby"),
             "lag": share(member).1,
+            "uncommittedRecords": uncommitted_records(rows.iter().filter(is_own)),
         })
     })
 }
 
-fn cut(name: &str) -> &str {
-    &name[..name.floor_char_boundary(GROUP_LABEL_BYTES_MAX)]
+fn uncommitted_records<'a>(rows: impl Iterator<Item = &'a Row<'a>>) -> Option<i64> {
+    rows.filter_map(Row::uncommitted_records).reduce(i64::saturating_add)
+}
+
+/// A long name without its middle. Member IDs differ only at their ends.
+fn cut(name: &str) -> String {
+    let head = name.floor_char_boundary(NAME_END_BYTES);
+    let tail = name.ceil_char_boundary(name.len().saturating_sub(NAME_END_BYTES));
+    if head < tail { format!("{}…{}", &name[..head], &name[tail..]) } else { name.to_owned() }
 }

@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 use super::{
     Viewer,
     refusal::{Refusal, Result},
-    tables::paged,
+    tables::{contains, paged},
     traffic::Sample,
 };
 
@@ -45,7 +45,8 @@ pub(super) fn settings(viewer: &Viewer, name: &str) -> Result<Value> {
 pub(super) fn acls(viewer: &Viewer, filter: &str, page: usize) -> Result<Value> {
     viewer.require_cluster()?;
     let (image, all) = (viewer.image(), Filter::default());
-    let is_wanted = |acl: &Acl| acl.name.contains(filter) || acl.entry.principal.contains(filter);
+    let filter = contains(filter);
+    let is_wanted = |acl: &Acl| filter(&acl.name) || filter(&acl.entry.principal);
     let rows: Vec<_> = image.acls().matching(&all).filter(is_wanted).collect();
     let mut table = paged(&rows, page, |acl| {
         json!({

@@ -158,6 +158,10 @@ impl Console {
         if let Some(file) = files::find(request.path()) {
             return Ok(file.into());
         }
+        // The groups are then ready when their view is opened.
+        if let Some(lag) = view.lag {
+            lag.watch_cluster();
+        }
         let (name, page) = name_and_page(request);
         let sample = self.traffic.latest();
         let (sample, user) = (sample.as_deref(), viewer.as_ref());
@@ -165,7 +169,9 @@ impl Console {
             "/console/overview" => overview::of(view, user),
             "/console/topics" => tables::topics(view, user, sample, &name, page),
             "/console/partitions" => tables::partitions(view, user, sample, &name, page)?,
-            "/console/groups" => tables::groups(view, user, &name, page),
+            "/console/groups" => {
+                tables::groups(view, user, &name, &request.parameter("topic"), page)
+            }
             _ => return self.route_details(request, view, viewer),
         };
         Ok(as_response(Ok(json)).into())
@@ -214,7 +220,9 @@ impl Console {
             GROUP => {
                 let viewer = admitted()?;
                 let pages = (page, request.parameter("memberPage").parse().unwrap_or(0));
-                return self.later(move |admin| group::describe(admin, &viewer, &name, pages));
+                let lag = view.lag.and_then(|it| it.group(&name));
+                return self
+                    .later(move |it| group::describe(it, &viewer, &name, lag.as_deref(), pages));
             }
             TRANSACTIONS => {
                 let viewer = admitted()?;

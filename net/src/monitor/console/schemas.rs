@@ -5,7 +5,7 @@ use serde_json::Value;
 use super::{
     Viewer,
     refusal::{Refusal, Result},
-    tables::paged,
+    tables::{contains, paged},
 };
 use crate::registry::Browser;
 
@@ -22,6 +22,7 @@ pub(super) fn subjects(
     filter: &str,
     page: usize,
 ) -> Result<Value> {
+    let filter = contains(filter);
     Ok(required(registry)?.subjects(&viewer.caller(), filter, |names, row| paged(names, page, row)))
 }
 

@@ -1,20 +1,27 @@
 //! The console's tables, a page at a time. Rows that need attention come first.
 
-use std::{cmp::Reverse, collections::BTreeMap};
+use std::{
+    cmp::Reverse,
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 use millrace_engine::{
-    acl::{Operation, ResourceType},
+    acl::{Operation, Resource, ResourceType},
     meta::{PartitionState, Topic},
     metrics::DiskMetrics,
-    types::{NodeId, PartitionIndex, TopicPartition, lean::LeanSort},
+    types::{
+        NodeId, PartitionIndex, TopicPartition,
+        lean::{LeanCollect, LeanSort},
+    },
 };
 use serde_json::{Value, json};
 
 use super::{Viewer, refusal::Result, traffic::Sample};
 use crate::{
-    limits::{CONSOLE_ROWS, GROUP_LABEL_BYTES_MAX},
+    limits::CONSOLE_ROWS,
     monitor::{
-        lag::{GroupLag, TopicLag, coordinator},
+        lag::{GroupLag, Stuck, TopicLag, coordinator},
         view::{PartitionCounts, View},
     },
 };
@@ -39,6 +46,12 @@ pub(super) fn paged<T>(rows: &[T], page: usize, row: impl Fn(&T) -> Value) -> Va
     table(rows.len(), page, shown.iter().map(row).collect())
 }
 
+/// Whether a name contains `filter`, apart from case and from the filter's outer spaces.
+pub(super) fn contains(filter: &str) -> impl Fn(&str) -> bool {
+    let wanted = filter.trim().to_uppercase();
+    move |name| wanted.is_empty() || name.to_uppercase().contains(&wanted)
+}
+
 fn urgency(counts: &PartitionCounts) -> Reverse<[bool; 3]> {
     Reverse([counts.offline, counts.under_min_isr, counts.under_replicated].map(|it| it > 0))
 }
@@ -61,7 +74,8 @@ pub(super) fn topics(
         topic.partitions.iter().for_each(|state| counts.add(topic, state));
         counts
     };
-    let matching = view.topics().filter(|topic| topic.name.contains(filter));
+    let filter = contains(filter);
+    let matching = view.topics().filter(|topic| filter(&topic.name));
     let matching = matching.filter(|topic| sees(viewer, ResourceType::Topic, &topic.name));
     let mut rows: Vec<_> = matching.map(|topic| (topic, count(topic))).collect();
     rows.lean_sort_by_key(|(topic, counts)| (urgency(counts), topic.name.starts_with("__")));
@@ -158,33 +172,93 @@ pub(super) fn partitions(
     }))
 }
 
-/// The groups whose ID contains `filter`, as far as the user may see them and their topics. It is
-/// `null` if this node measures no lag.
-pub(super) fn groups(view: &View<'_>, viewer: Option<&Viewer>, filter: &str, page: usize) -> Value {
+/// A group, in those of its topics that a table is about.
+struct GroupRow<'a> {
+    group: &'a GroupLag,
+    lags: Vec<&'a TopicLag>,
+    uncommitted: Vec<&'a (Arc<str>, u64)>,
+    stuck: Option<&'a Stuck>,
+}
+
+impl<'a> GroupRow<'a> {
+    fn new(group: &'a GroupLag, is_shown: impl Fn(&str) -> bool) -> Self {
+        Self {
+            group,
+            lags: group.topics.iter().filter(|it| is_shown(&it.topic)).collect(),
+            uncommitted: group.uncommitted.iter().filter(|it| is_shown(&it.0)).collect(),
+            stuck: group.stuck.iter().find(|it| is_shown(&it.position.0.0)),
+        }
+    }
+
+    fn records(&self) -> Option<u64> {
+        self.lags.iter().filter_map(|it| it.records).reduce(u64::saturating_add)
+    }
+
+    fn uncommitted_records(&self) -> Option<u64> {
+        self.uncommitted.iter().map(|it| it.1).reduce(u64::saturating_add)
+    }
+
+    fn topics(&self) -> BTreeSet<&str> {
+        let committed = self.lags.iter().map(|it| &*it.topic);
+        committed.chain(self.uncommitted.iter().map(|it| &*it.0)).collect_set()
+    }
+
+    /// An abandoned group's lag only grows, so the lag of groups in use comes before it.
+    fn urgency(&self) -> Reverse<([bool; 3], Option<u64>)> {
+        let lag = self.records().into_iter().chain(self.uncommitted_records());
+        let lag = lag.reduce(u64::saturating_add);
+        let is_behind = self.group.used_at.is_some() && lag > Some(0);
+        Reverse(([self.group.is_stalled, self.stuck.is_some(), is_behind], lag))
+    }
+}
+
+/// The groups whose ID contains `filter`, as far as the user may see them and their topics. Unless
+/// `topic` is empty, these are its groups, with their lag in it. The result is `null` if this node
+/// measures no lag.
+pub(super) fn groups(
+    view: &View<'_>,
+    viewer: Option<&Viewer>,
+    filter: &str,
+    topic: &str,
+    page: usize,
+) -> Value {
     let Some(watch) = view.lag else { return Value::Null };
-    watch.watch_cluster();
     let measurement = watch.latest();
+    let filter = contains(filter);
+    let is_listed = |it: &&GroupLag| filter(&it.id) && sees(viewer, ResourceType::Group, &it.id);
     let is_shown =
-        |it: &&GroupLag| it.id.contains(filter) && sees(viewer, ResourceType::Group, &it.id);
-    let is_visible = |it: &&TopicLag| sees(viewer, ResourceType::Topic, &it.topic);
-    let rows = measurement.groups.iter().map(|it| &**it).filter(is_shown);
-    let mut rows: Vec<(_, Vec<_>)> =
-        rows.map(|it| (it, it.topics.iter().filter(is_visible).collect())).collect();
-    let records =
-        |lags: &[&TopicLag]| lags.iter().filter_map(|it| it.records).reduce(u64::saturating_add);
-    rows.sort_by_cached_key(|(group, lags)| Reverse((group.is_stalled, records(lags))));
-    let mut table = paged(&rows, page, |(group, lags)| {
-        let topics = lags.iter().take(TOPICS_PER_GROUP).map(|it| &*it.topic);
+        |name: &str| (topic.is_empty() || name == topic) && sees(viewer, ResourceType::Topic, name);
+    let rows = measurement.groups.iter().map(|it| &**it).filter(is_listed);
+    let mut rows: Vec<_> = rows.map(|it| GroupRow::new(it, is_shown)).collect();
+    rows.retain(|it| topic.is_empty() || !it.topics().is_empty());
+    rows.sort_by_cached_key(GroupRow::urgency);
+    let may_describe =
+        |resource: Resource<'_>| viewer.is_some_and(|it| it.allows(Operation::Describe, resource));
+    let mut table = paged(&rows, page, |row| {
+        let (GroupRow { group, lags, .. }, topics) = (row, row.topics());
+        let stuck = row.stuck.map(|Stuck { position: ((topic, partition), offset), duration }| {
+            // As in Kafka, a committed offset needs both permissions.
+            let is_allowed = may_describe(ResourceType::Group.named(&group.id))
+                && may_describe(ResourceType::Topic.named(topic));
+            json!({
+                "topic": &**topic,
+                "partition": partition,
+                "offset": is_allowed.then_some(offset),
+                "seconds": duration.as_secs(),
+            })
+        });
         json!({
-            "id": &group.id[..group.id.floor_char_boundary(GROUP_LABEL_BYTES_MAX)],
+            "id": group.id,
             "type": group.kind.name(),
             "state": group.state,
             "isStalled": group.is_stalled,
+            "stuck": stuck,
             "members": group.members,
             "coordinator": view.image.and_then(|it| coordinator(it, &group.id)).map(|it| it.0),
-            "topics": topics.collect::<Vec<_>>(),
-            "topicCount": lags.len(),
-            "lagRecords": records(lags),
+            "topics": Vec::from_iter(topics.iter().take(TOPICS_PER_GROUP)),
+            "topicCount": topics.len(),
+            "lagRecords": row.records(),
+            "uncommittedRecords": row.uncommitted_records(),
             "lagSeconds": lags.iter().filter_map(|it| it.seconds).reduce(f64::max),
         })
     });

@@ -31,7 +31,7 @@ const PARTITIONS_PER_FETCH: usize = 128;
 const SPLITS_MAX: usize = 32;
 
 /// A partition and a committed offset.
-type Position = ((Arc<str>, i32), i64);
+pub(in crate::monitor) type Position = ((Arc<str>, i32), i64);
 
 /// Where a group is in one partition.
 pub(super) struct Standing {
@@ -114,6 +114,13 @@ impl Entry {
 pub(super) struct Samples(Vec<Entry>);
 
 impl Samples {
+    /// The positions at which a record waits, or a batch that cannot be read.
+    pub(super) fn waiting(&self) -> impl Iterator<Item = &Position> {
+        let has_record = |it: &Entry| matches!(it.sample, Some(Sample::Record(_))) || it.is_due();
+        let behind = self.0.iter().filter(|it| it.has_end && it.lag != Some(0));
+        behind.filter(move |it| has_record(it)).map(|it| &it.position)
+    }
+
     fn get(&self, key: &(Arc<str>, i32)) -> Option<&Entry> {
         self.0.binary_search_by(|it| it.position.0.cmp(key)).ok().map(|index| &self.0[index])
     }

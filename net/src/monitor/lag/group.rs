@@ -5,8 +5,14 @@ use std::{
     time::{Duration, Instant},
 };
 
-use super::ages::Samples;
-use crate::client::admin::{GroupKind, GroupListing, GroupProgress};
+use super::{
+    ages::Samples,
+    stuck::{Stuck, Waits},
+};
+use crate::client::{
+    admin::{GroupKind, GroupListing, GroupProgress},
+    group::Partitions,
+};
 
 /// How long a group without members is in use after its offsets were seen to move. Flink, for
 /// example, assigns partitions itself, and commits only at checkpoints.
@@ -23,6 +29,10 @@ pub(in crate::monitor) struct GroupLag {
     pub(in crate::monitor) topics: Vec<TopicLag>,
     /// Whether it is a share group that waits for an operator.
     pub(in crate::monitor) is_stalled: bool,
+    pub(in crate::monitor) stuck: Vec<Stuck>,
+    /// For each topic, the records of the assigned partitions that have no committed offset. They
+    /// are counted only for the console.
+    pub(in crate::monitor) uncommitted: Vec<(Arc<str>, u64)>,
     /// The start of the last measurement that has found it in use.
     pub(in crate::monitor) used_at: Option<Instant>,
 }
@@ -37,6 +47,14 @@ pub(in crate::monitor) struct TopicLag {
     pub(in crate::monitor) unmeasured: usize,
 }
 
+/// What is known of a group's members.
+#[derive(Default)]
+pub(super) struct Members {
+    /// `None` if the group could not be described.
+    pub(super) count: Option<usize>,
+    pub(super) assigned: Partitions,
+}
+
 /// A listed group. Each of its times is the start of a measurement.
 pub(super) struct Tracked {
     listing: GroupListing,
@@ -45,6 +63,7 @@ pub(super) struct Tracked {
     /// `None` if the broker refuses to show the group's offsets.
     lag: Option<Arc<GroupLag>>,
     samples: Samples,
+    waits: Waits,
     /// The number and the sum of its offsets, if it had no members when they were read.
     offsets: Option<(usize, i64)>,
     appeared_at: Instant,
@@ -61,13 +80,15 @@ impl Tracked {
             node_id,
             lag,
             samples,
+            waits: Waits::default(),
             offsets,
             appeared_at,
             measured_at,
             committed_at,
             used_at,
         };
-        group.publish(Some(0), Vec::new(), false);
+        let members = Members { count: Some(0), ..Members::default() };
+        group.publish(&members, Vec::new(), Vec::new(), false);
         group
     }
 
@@ -136,13 +157,26 @@ impl Tracked {
     /// Sets what the metrics and the console show until the group is measured again.
     pub(super) fn publish(
         &mut self,
-        members: Option<usize>,
+        members: &Members,
         topics: Vec<TopicLag>,
+        uncommitted: Vec<(Arc<str>, u64)>,
         is_stalled: bool,
     ) {
+        let waiting = self.samples.waiting().filter(|it| members.assigned.contains(&it.0));
+        let stuck = self.waits.update(waiting, self.measured_at.unwrap_or(self.appeared_at));
+        let members = members.count;
         let (id, state) = (self.listing.group_id.clone(), self.listing.state.clone());
         let (kind, used_at) = (self.listing.kind(), self.used_at);
-        self.lag =
-            Some(Arc::new(GroupLag { id, kind, state, members, topics, is_stalled, used_at }));
+        self.lag = Some(Arc::new(GroupLag {
+            id,
+            kind,
+            state,
+            members,
+            topics,
+            is_stalled,
+            stuck,
+            uncommitted,
+            used_at,
+        }));
     }
 }

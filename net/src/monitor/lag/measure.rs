@@ -79,7 +79,7 @@ impl Measurer {
         let now = Instant::now();
         self.list_if_changed(&mut admin, node, now)?;
 
-        let mut round = Round::new(&mut admin, &mut self.sampler, must_stop, now);
+        let mut round = Round::new(&mut admin, &mut self.sampler, must_stop, now, node.is_none());
         let (mut in_use, mut unused): (Vec<_>, Vec<_>) =
             self.groups.iter_mut().partition(|it| it.is_in_use(now));
         let pause = round.measure(&mut in_use)?;

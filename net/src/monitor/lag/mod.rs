@@ -8,6 +8,7 @@ mod ages;
 mod group;
 mod measure;
 mod round;
+mod stuck;
 
 use std::{
     io,
@@ -26,8 +27,11 @@ use millrace_engine::{
     types::{NodeId, PartitionIndex},
 };
 
-pub(super) use self::group::{GroupLag, TopicLag};
 use self::measure::Measurer;
+pub(super) use self::{
+    group::{GroupLag, TopicLag},
+    stuck::Stuck,
+};
 use super::{MetadataWatch, lock, own_client::OwnClient};
 use crate::{
     client::links::Links,
@@ -88,6 +92,11 @@ impl LagWatch {
 
     pub(super) fn latest(&self) -> Arc<Measurement> {
         lock(&self.shared.latest).clone()
+    }
+
+    /// The last measurement of the group `id`.
+    pub(super) fn group(&self, id: &str) -> Option<Arc<GroupLag>> {
+        self.latest().groups.iter().find(|it| it.id == id).cloned()
     }
 
     /// Has the groups of all nodes measured for a while.

@@ -2,13 +2,16 @@
 
 use std::{
     collections::BTreeMap,
-    sync::atomic::{AtomicBool, Ordering},
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
     time::{Duration, Instant},
 };
 
 use super::{
     ages::{Sampler, Samples, Standing},
-    group::{TopicLag, Tracked},
+    group::{Members, TopicLag, Tracked},
 };
 use crate::{
     client::{
@@ -31,6 +34,7 @@ pub(super) struct Round<'a> {
     sampler: &'a mut Sampler,
     must_stop: &'a AtomicBool,
     start: Instant,
+    is_for_console: bool,
     /// The partitions whose high watermark was requested, and the results.
     requested: Partitions,
     ends: ByPartition,
@@ -42,10 +46,11 @@ impl<'a> Round<'a> {
         sampler: &'a mut Sampler,
         must_stop: &'a AtomicBool,
         start: Instant,
+        is_for_console: bool,
     ) -> Self {
         sampler.begin_measurement();
         let (requested, ends) = Default::default();
-        Self { admin, sampler, must_stop, start, requested, ends }
+        Self { admin, sampler, must_stop, start, is_for_console, requested, ends }
     }
 
     /// Measures `groups`, and returns the cost: the pause that this work calls for.
@@ -58,23 +63,23 @@ impl<'a> Round<'a> {
             cost += LAG_PAUSE_PER_CALL;
             let (id, kind) = (&group.listing().group_id, group.listing().kind());
             match found.map_or_else(|| self.admin.group_progress(id, kind), Ok) {
-                Ok(progress) => read.push((group, progress)),
+                Ok(progress) => read.push((self.members(group), group, progress)),
                 Err(error) if error.is_retriable() => return Err(error),
                 Err(_) => group.note_refusal(self.start),
             }
         }
-        let partitions = read.iter().flat_map(|(_, it)| it.offsets().keys().cloned());
+        let counted = read.iter().filter(|_| self.is_for_console);
+        let fresh: Partitions = counted.flat_map(|it| uncommitted(&it.0, &it.2).cloned()).collect();
+        let partitions = read.iter().flat_map(|it| it.2.offsets().keys()).chain(&fresh).cloned();
         let new: Vec<_> = partitions.filter(|key| self.requested.insert(key.clone())).collect();
-        for some in new.chunks(PARTITIONS_PER_REQUEST) {
-            let some = some.iter().cloned().collect();
-            let listed = self.admin.list_offsets_of(&some, OffsetSpec::Latest)?.into_iter();
-            self.ends.extend(listed.filter_map(|(key, end)| Some((key, end.ok()?.offset))));
-        }
-        for (group, progress) in read.into_iter().take_while(|_| goes_on()) {
+        let starts = self.list(&Vec::from_iter(fresh), OffsetSpec::Earliest)?;
+        let ends = self.list(&new, OffsetSpec::Latest)?;
+        self.ends.extend(ends);
+        for (members, group, progress) in read.into_iter().take_while(|_| goes_on()) {
             let (topics, samples) = self.topics(&progress, group.samples());
-            let members = self.members(group);
+            let retained = self.retained(uncommitted(&members, &progress), &starts);
             group.note_progress(&progress, samples, self.start);
-            group.publish(members, topics, !progress.stalls().is_empty());
+            group.publish(&members, topics, retained, !progress.stalls().is_empty());
             cost += LAG_PAUSE_PER_OFFSET.mul_f64(progress.offsets().len() as f64);
         }
         Ok(cost + LAG_PAUSE_PER_LOOKUP * self.sampler.take_lookups())
@@ -99,13 +104,44 @@ impl<'a> Round<'a> {
         Ok(found)
     }
 
-    fn members(&mut self, group: &Tracked) -> Option<usize> {
+    /// The offsets that the leaders have given.
+    fn list(&mut self, partitions: &[(Arc<str>, i32)], spec: OffsetSpec) -> Result<ByPartition> {
+        let mut offsets = ByPartition::new();
+        for some in partitions.chunks(PARTITIONS_PER_REQUEST) {
+            let listed = self.admin.list_offsets_of(&some.iter().cloned().collect(), spec)?;
+            offsets.extend(listed.into_iter().filter_map(|(key, it)| Some((key, it.ok()?.offset))));
+        }
+        Ok(offsets)
+    }
+
+    /// The records that `partitions` hold, by topic.
+    fn retained<'b>(
+        &self,
+        partitions: impl Iterator<Item = &'b (Arc<str>, i32)>,
+        starts: &ByPartition,
+    ) -> Vec<(Arc<str>, u64)> {
+        let mut topics = BTreeMap::<_, u64>::new();
+        for key in partitions {
+            if let Some((start, end)) = starts.get(key).zip(self.ends.get(key)) {
+                *topics.entry(key.0.clone()).or_default() += (end - start).max(0).unsigned_abs();
+            }
+        }
+        topics.into_iter().collect()
+    }
+
+    fn members(&mut self, group: &Tracked) -> Members {
         if !group.has_members() {
-            return Some(0);
+            return Members { count: Some(0), ..Members::default() };
         }
         let listing = group.listing();
         let details = self.admin.group_details(&listing.group_id, Some(listing.kind()));
-        details.ok().map(|it| it.group.members.len())
+        details.map_or_else(
+            |_| Members::default(),
+            |it| Members {
+                count: Some(it.group.members.len()),
+                assigned: it.group.members.into_iter().flat_map(|it| it.partitions).collect(),
+            },
+        )
     }
 
     fn topics(&mut self, progress: &GroupProgress, earlier: &Samples) -> (Vec<TopicLag>, Samples) {
@@ -121,4 +157,15 @@ impl<'a> Round<'a> {
         let topics = topics.collect();
         (topics, samples)
     }
+}
+
+/// The assigned partitions without a committed offset.
+fn uncommitted<'a>(
+    members: &'a Members,
+    progress: &'a GroupProgress,
+) -> impl Iterator<Item = &'a (Arc<str>, i32)> {
+    members
+        .assigned
+        .iter()
+        .filter(|key| progress.offsets().get(*key).is_none_or(|it| it.offset < 0))
 }

@@ -91,6 +91,17 @@ function hex(bytes, isBlock) {
 }
 
 /**
+ * The number that Kafka's IntegerSerializer or LongSerializer would have written as `bytes`. Null
+ * unless its first byte is only a sign, which is rare in hashes and floating-point numbers.
+ * @type {(bytes: Uint8Array) => number | bigint | null}
+ */
+function integer(bytes) {
+  if (![4, 8].includes(bytes.length) || ![0, 255].includes(bytes[0])) return null;
+  const view = new DataView(bytes.buffer);
+  return bytes.length === 4 ? view.getInt32(0) : view.getBigInt64(0);
+}
+
+/**
  * The text to show, and the format that it has. Only a block has several lines.
  * @type {(field: Field, format: Format, isBlock: boolean) => {text: string, kind: string}}
  */
@@ -104,6 +115,8 @@ export function render(field, format, isBlock) {
   const text = format === "hex" ? null : decode(bytes, isCut, format === "auto");
   const end = isCut ? "…" : "";
   if (text === null || (format === "auto" && BINARY.test(text))) {
+    const number = format === "auto" && !isCut ? integer(bytes) : null;
+    if (number !== null) return { text: String(number), kind: `int${8 * bytes.length}` };
     return { text: hex(bytes, isBlock) + end, kind: "hex" };
   }
   if (format === "text" || !isJson(text, isCut)) {

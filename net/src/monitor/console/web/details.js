@@ -1,8 +1,10 @@
 // The views of a topic's settings, one group, open transactions, reassignments, ACLs and
 // subscriptions to client metrics.
 
+import { visible } from "./contents.js";
 import { html, note, show, span } from "./dom.js";
-import { bar, chip, colour, link, name, pager, some, table } from "./parts.js";
+import { bar, chip, colour, link, name, pager, recordLink, some, table } from "./parts.js";
+import { withUncommitted } from "./parts.js";
 import { NONE, age, bytes, count, plural } from "./units.js";
 
 /** @typedef {import("./parts.js").Page} Page */
@@ -16,10 +18,18 @@ export function drawSettings({ rows }) {
   };
   table("settings", [
     ["Setting", (it) => marked(it, it.name), "left"],
-    ["Value", (it) => marked(it, it.value || NONE), "wrap"],
+    ["Value", (it) => marked(it, visible(it.value || NONE)), "wrap"],
     ["Source", (it) => it.source, "left"],
     ["Meaning", meaning, "wrap"],
   ], rows);
+}
+
+/** @type {(partition: any) => import("./dom.js").Child} */
+function nextRecord({ topic, partition, committed, start, end, stuckSeconds }) {
+  const offset = committed ?? start;
+  if (offset === null || end === null || offset >= end) return NONE;
+  const text = stuckSeconds === null ? "Show" : span("bad", `Stuck for ${age(stuckSeconds)}`);
+  return recordLink(topic, partition, offset, text);
 }
 
 /** @type {(group: {members: Page, partitions: Page} & Record<string, any>) => void} */
@@ -28,12 +38,13 @@ export function drawGroup(group) {
   const isShare = type === "share";
   const kind = type === "consumer" ? null : `A ${type} group. `;
   const missing = isShare ? "There is no start offset" : "No offset is committed";
-  const how = assignor ? `, assigned by ${assignor}` : "";
+  const how = assignor ? `, assigned by ${visible(assignor)}` : "";
   const behind = lag === null ? null : [" The lag is ", html("b", {}, plural(lag, "record")), "."];
   const facts = `${state} with ${plural(members.total, "member")}${how}, on node ${coordinator}.`;
+  const most = group.uncommittedRecords;
   const unknown =
-    ` ${missing} for ${plural(uncommitted, "assigned partition")},` +
-    ` whose lag is ${lag === null ? "unknown" : "not included"}.`;
+    ` ${missing} for ${plural(uncommitted, "assigned partition")}, whose lag is` +
+    ` ${most === null ? "unknown" : `${most > 0 ? "up to " : ""}${plural(most, "record")}`}.`;
   show("group-claim", kind, facts, behind, uncommitted > 0 ? unknown : null);
   const stalled = partitions.rows.filter((it) => it.stall !== null);
   const stall = (it) => `Delivery is stalled in ${it.topic}-${it.partition}: ${it.stall}.`;
@@ -42,7 +53,7 @@ export function drawGroup(group) {
     const most = Math.max(...rows.map((it) => it.lag ?? 0), 1);
     return [
       ["", (it) => bar("meter", "", [["c0", (it.lag ?? 0) / most]])],
-      ["Lag, records", (it) => span("lag", count(it.lag))],
+      ["Lag, records", (it) => span("lag", withUncommitted(count(it.lag), it))],
     ];
   };
   const tasks = [
@@ -67,6 +78,7 @@ export function drawGroup(group) {
     [isShare ? "Start offset" : "Committed offset", (it) => count(it.committed)],
     ["End offset", (it) => count(it.end)],
     ...lagColumns(partitions.rows),
+    ["Next record", nextRecord, "left"],
   ], partitions.rows);
   pager("offsets", partitions, partitions.total === 0 ? "No offsets and no assignment." : "");
 }
@@ -130,8 +142,8 @@ export function drawAcls(acls) {
 export function drawSubscriptions(subscriptions) {
   table("subscriptions", [
     ["Name", (it) => name(it.name), "left"],
-    ["Metrics", (it) => it.metrics || NONE, "wrap"],
-    ["Clients", (it) => it.match || "All", "wrap"],
+    ["Metrics", (it) => visible(it.metrics || NONE), "wrap"],
+    ["Clients", (it) => visible(it.match || "All"), "wrap"],
     ["Interval, ms", (it) => count(it.intervalMs)],
   ], subscriptions.rows);
   const none = "No subscriptions. Create one with: millrace configs client-metrics alter";

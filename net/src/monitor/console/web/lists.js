@@ -2,7 +2,8 @@
 
 import { trend } from "./charts.js";
 import { show, span } from "./dom.js";
-import { bar, chip, colour, link, name, pager, some, table } from "./parts.js";
+import { bar, chip, colour, link, name, pager, recordLink, some, table } from "./parts.js";
+import { withUncommitted } from "./parts.js";
 import { shardLink } from "./shards.js";
 import { NONE, age, bytes, count, rate } from "./units.js";
 
@@ -16,6 +17,15 @@ const TREND_POINTS = 90;
  */
 let trends = new Map();
 
+/** @type {(group: any) => import("./dom.js").Child} */
+function groupState({ isStalled, stuck, state }) {
+  if (isStalled) return span("bad", "Stalled");
+  if (stuck === null) return state;
+  const { topic, partition, offset, seconds } = stuck;
+  const text = span("bad", `Stuck for ${age(seconds)}`);
+  return offset === null ? text : recordLink(topic, partition, offset, text);
+}
+
 /** @type {(groups: Page & {isComplete: boolean, ageSeconds: number} | null) => void} */
 export function drawGroups(groups) {
   if (groups === null) {
@@ -27,15 +37,16 @@ export function drawGroups(groups) {
   table("groups", [
     ["Group", (it) => link("group", it.id), "left"],
     ["Type", (it) => it.type, "left"],
-    ["State", (it) => (it.isStalled ? span("bad", "Stalled") : it.state), "left"],
+    ["State", groupState, "left"],
     ["Topics", (it) => some(it.topics, it.topicCount), "left"],
     ["Coordinator", (it) => ((it.coordinator ?? -1) < 0 ? NONE : chip(it.coordinator)), "left"],
     ["Members", (it) => count(it.members)],
     ["Trend", (it) => trend(trends.get(it.id))],
-    ["Lag, records", (it) => span("lag", count(it.lagRecords))],
+    ["Lag, records", (it) => span("lag", withUncommitted(count(it.lagRecords), it))],
     ["Lag, time", (it) => age(it.lagSeconds)],
   ], groups.rows);
   let note = groups.total === 0 ? "No groups." : "";
+  if (groups.rows.some((it) => it.stuck)) note = "Select “Stuck” to see the group's next record.";
   if (!groups.isComplete) note = "Looking for groups on all nodes…";
   if (groups.ageSeconds > 15) note = `Lag was last measured ${age(groups.ageSeconds)} ago.`;
   pager("groups", groups, note);
@@ -95,7 +106,7 @@ export function drawTopics(topics) {
     ["Replicas", (it) => count(it.replicas)],
     ...(topics.rows[0]?.cluster ? ofCluster : ofNode),
   ], topics.rows);
-  const hint = "Select a topic to see its partitions, records and settings.";
+  const hint = "Select a topic to see its partitions, groups, records and settings.";
   pager("topics", topics, topics.total === 0 ? "No topics." : hint);
 }
 

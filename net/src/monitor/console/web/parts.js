@@ -3,7 +3,7 @@
 import { address, href, remember } from "./address.js";
 import { visible } from "./contents.js";
 import { html, show, span } from "./dom.js";
-import { count } from "./units.js";
+import { NONE, count } from "./units.js";
 
 /** @typedef {import("./dom.js").Child} Child */
 /** @typedef {{total: number, page: number, pageSize: number, rows: any[]}} Page */
@@ -97,6 +97,21 @@ export function pager(id, { total, page, pageSize }, note = "") {
  */
 export const link = (kind, text) =>
   html("a", { href: href({ [kind]: text }) }, text ? name(text) : span("soft", "empty"));
+
+/** @type {(topic: string, partition: number, offset: number, text: Child) => Child} */
+export const recordLink = (topic, partition, offset, text) =>
+  html("a", { href: href({ topic, view: "records", partition, offset }) }, text);
+
+/**
+ * The `lag` of a row, and the records of its partitions without a commit. A consumer that begins
+ * at the end does not read those, so they are an upper bound.
+ * @type {(lag: Child, row: {uncommittedRecords: number | null}) => Child}
+ */
+export function withUncommitted(lag, { uncommittedRecords }) {
+  if (uncommittedRecords === null || (uncommittedRecords === 0 && lag !== NONE)) return lag;
+  const more = `${uncommittedRecords > 0 ? "up to " : ""}${count(uncommittedRecords)}`;
+  return lag === NONE ? more : [lag, ` + ${more}`];
+}
 
 /**
  * The first of `total` names, and how many more there are.

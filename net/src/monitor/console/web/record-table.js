@@ -20,17 +20,26 @@ export const idOf = (record) => `${record.partition}:${record.offset}`;
 /** @type {(field: Field | null, format: Format) => Child} */
 function inline(field, format) {
   if (field === null || field.size === 0) return span("soft", field === null ? "null" : "empty");
-  return html("code", {}, render(field, format, false).text);
+  const { text, kind } = render(field, format, false);
+  return [html("code", {}, text), kind.startsWith("int") ? span("soft", ` ${kind}`) : null];
 }
+
+/** @type {(field: Field) => boolean} */
+const isCut = (field) => bytesOf(field).length < field.size;
+
+/** @type {(field: Field) => string} */
+const extent = (field) =>
+  (isCut(field) ? `the first ${count(bytesOf(field).length)} of ` : "") + plural(field.size, "byte");
 
 /** @type {(title: string, field: Field | null, format: Format) => Child} */
 function block(title, field, format) {
   if (field === null || field.size === 0) return html("h4", {}, `${title} `, inline(field, format));
   const { text, kind } = render(field, format, true);
-  const shown = bytesOf(field).length;
-  const first = shown < field.size && !kind.startsWith("decoded") ? `the first ${count(shown)} of ` : "";
+  const size = kind.startsWith("decoded")
+    ? `${plural(field.size, "byte")} stored, ${extent(field.decoded)} as JSON`
+    : extent(field);
   return [
-    html("h4", {}, `${title} `, span("soft", `${kind}, ${first}${plural(field.size, "byte")}`)),
+    html("h4", {}, `${title} `, span("soft", `${kind}, ${size}`)),
     field.problem ? html("p", { class: "warning" }, `Not decoded. ${field.problem}`) : null,
     html("pre", { class: title.toLowerCase() }, text),
   ];
@@ -40,7 +49,9 @@ function block(title, field, format) {
 function headers({ headers: shown, headerCount }, format) {
   if (headerCount === 0) return null;
   const first = shown.length < headerCount ? `the first ${shown.length} of ` : "";
-  const line = ([key, value]) => html("div", {}, inline(key, "text"), ": ", inline(value, format));
+  const rest = (field) => (field && isCut(field) ? span("soft", ` (${extent(field)})`) : null);
+  const line = ([key, value]) =>
+    html("div", {}, inline(key, "text"), rest(key), ": ", inline(value, format), rest(value));
   return [
     html("h4", {}, "Headers ", span("soft", first + count(headerCount))),
     html("pre", { class: "headers" }, shown.map(line)),

@@ -1,6 +1,7 @@
 // The views of the schema registry: its subjects, and one version of a subject.
 
-import { renderSchema } from "./contents.js";
+import { href } from "./address.js";
+import { renderSchema, visible } from "./contents.js";
 import { html, show } from "./dom.js";
 import { name, pager, table } from "./parts.js";
 import { count } from "./units.js";
@@ -12,8 +13,8 @@ const LINKS_MAX = 30;
 
 /** @type {(subject: string, version: number | string, text: Child, isOpen?: boolean) => Child} */
 function versionLink(subject, version, text, isOpen = false) {
-  const href = `#subject=${encodeURIComponent(subject)}&version=${version}`;
-  return html("a", { href, ...(isOpen && { "aria-current": "page" }) }, text);
+  const current = isOpen && { "aria-current": "page" };
+  return html("a", { href: href({ subject, version }), ...current }, text);
 }
 
 /** @type {(subjects: import("./parts.js").Page) => void} */
@@ -36,8 +37,10 @@ export function drawSchema({ subject, version, versions, id, isDeleted, type, re
   const links = versions
     .slice(first, first + LINKS_MAX)
     .map((it) => versionLink(subject, it, `Version ${it}`, it === version));
-  const reference = (it) =>
-    html("div", {}, `${it.name}: `, versionLink(it.subject, it.version, `${it.subject}, version ${it.version}`));
+  const reference = (it) => {
+    const target = `${visible(it.subject)}, version ${it.version}`;
+    return html("div", {}, `${visible(it.name)}: `, versionLink(it.subject, it.version, target));
+  };
   const state = isDeleted ? " It is soft-deleted." : "";
   show(
     "schema",
