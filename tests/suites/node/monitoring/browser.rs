@@ -61,6 +61,12 @@ impl Browser {
         self.click("#query-start");
     }
 
+    /// Calls a method of Chromium's `Emulation`, which changes the screen or the time zone.
+    pub(super) fn emulate(&self, method: &str, parameters: &Value) {
+        let call = json!({ "cmd": format!("Emulation.{method}"), "params": parameters });
+        self.post("/goog/cdp/execute", &call);
+    }
+
     /// Waits until the first element that matches has `part` in its text, and returns the text.
     pub(super) fn wait_for_part(&self, selector: &str, part: &str) -> String {
         let text = || self.texts(selector).into_iter().next().filter(|it| it.contains(part));

@@ -8,7 +8,9 @@ use std::{
 use millrace_tests::{cluster::eventually, cluster_records::Traffic, wire::Connection};
 use serde_json::{Value, json};
 
-use super::{HOSTILE, Listener, browser::Browser, commit, start_broker, start_cluster};
+use super::{
+    HOSTILE, HOSTILE_SHOWN, Listener, browser::Browser, commit, start_broker, start_cluster,
+};
 
 /// The whole response to a request with this `Host` header.
 fn get_as(listener: &Listener, host: &str, path: &str) -> String {
@@ -70,7 +72,8 @@ fn a_browser_sees_a_growing_lag_and_a_killed_node() {
     commit(&mut cluster.admin(), HOSTILE, "orders", &[0, 0, 0]);
     let browser = Browser::open(&format!("http://{}/", listeners[0].0));
     browser.wait_for("h1", &["All 3 nodes are online"]);
-    browser.wait_for("#groups td:first-child", &[HOSTILE]);
+    browser.click("[data-tab=groups]");
+    browser.wait_for("#groups td:first-child", &[HOSTILE_SHOWN]);
     assert_eq!(browser.texts("img").len(), 0, "the group ID stays text");
     let lag = || browser.texts("#groups .lag").first()?.replace(',', "").parse::<u64>().ok();
     let earlier = eventually("there is lag", || lag().filter(|lag| *lag > 0));
@@ -80,7 +83,7 @@ fn a_browser_sees_a_growing_lag_and_a_killed_node() {
         eventually(line, || (browser.run(has_line, line) == true).then_some(()));
     }
     browser.click("#groups a");
-    browser.wait_for("#subject-name", &[&format!("Group {HOSTILE}")]);
+    browser.wait_for("#subject-name", &[&format!("Group {HOSTILE_SHOWN}")]);
     browser.wait_for("#offsets td:nth-child(4)", &["0"; 3]);
     assert_eq!(browser.texts("img").len(), 0, "the group ID stays text");
     browser.click("#offsets a[href='#topic=orders']");
@@ -90,10 +93,13 @@ fn a_browser_sees_a_growing_lag_and_a_killed_node() {
     browser.wait_for("h1", &["Node 3 is offline"]);
     browser.wait_for(".card.offline h2", &["Node 3"]);
     browser.wait_for("#partitions .chip.offline", &["3"; 3]);
-    browser.click("[data-tab=overview]");
+    browser.click("[data-tab=topics]");
     browser.wait_for("#topics td:nth-child(2)", &["3 under-replicated", "1 under-replicated"]);
-    let earlier = lag().expect("it is still shown");
+    browser.click("[data-tab=groups]");
+    let earlier = eventually("it is still shown", lag);
     eventually("the lag grows after the fail-over", || lag().filter(|lag| *lag > earlier));
+    browser.click("[data-tab=topics]");
+    browser.wait_for("[aria-current]", &["Topics"]);
     let type_in = "const input = document.getElementById('topics-filter'); \
                    input.value = arguments[0]; input.dispatchEvent(new Event('input'))";
     browser.run(type_in, "ord");

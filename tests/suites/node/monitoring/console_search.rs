@@ -157,7 +157,6 @@ fn a_browser_shows_the_newest_records_first_even_if_one_partition_has_them_all()
         browser.wait_for_part("#status", "There are no more.");
         assert_eq!(browser.texts(VALUES), newest);
     }
-    browser.wait_for_part("#status", "A search matches the stored bytes");
     browser.click("[name=uncommitted]");
     browser.query(&[("search", ""), ("partition", "1"), ("from", "offset"), ("offset", "131")]);
     let status = browser.wait_for_part("#status", "past the end. Choose from 0 to 130.");

@@ -270,7 +270,7 @@ fn a_browser_is_refused_a_topic_that_its_user_may_not_read() {
     let node = Secured::start_with_acls();
     let browser = Browser::open(&format!("http://ops:hunter2@{}/", node.listener.0));
     let open_records = |topic: &str| {
-        browser.click("[data-tab=overview]");
+        browser.click("[data-tab=topics]");
         browser.click(&format!("#topics a[href='#topic={topic}']"));
         browser.click(&format!("a[href='#topic={topic}&view=records']"));
     };

@@ -5,9 +5,11 @@ mod client_metrics;
 mod cluster;
 mod console;
 mod console_details;
+mod console_groups;
 mod console_records;
 mod console_search;
 mod console_users;
+mod console_views;
 mod faults;
 mod lag;
 mod mirror;
@@ -45,6 +47,9 @@ const QUICK_LAG: (&str, &str) = ("millrace.metrics.lag.interval.ms", "100");
 
 /// A group ID that would break out of a label, a log line and an HTML element.
 const HOSTILE: &str = "\"} 1\n</td><img src=x onerror=alert(1)>\\";
+
+/// The same as the console shows a name.
+const HOSTILE_SHOWN: &str = "\"} 1\\n</td><img src=x onerror=alert(1)>\\";
 
 fn in_repository(path: &str) -> PathBuf {
     PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("..").join(path)

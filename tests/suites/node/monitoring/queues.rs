@@ -87,7 +87,7 @@ fn a_stalled_queue_shows_in_the_health_the_tools_the_console_and_a_metric() {
 #[ignore = "long: needs chromium and chromedriver"]
 fn a_browser_shows_why_a_queue_is_stalled() {
     let (_broker, listener, _) = start_stalled();
-    let browser = Browser::open(&format!("http://{}/", listener.0));
+    let browser = Browser::open(&format!("http://{}/#view=groups", listener.0));
     browser.wait_for("#groups .bad", &["Stalled"]);
     browser.click("#groups a");
     browser.wait_for_part("#group-stall", CAUSE);

@@ -2,7 +2,7 @@
 
 use millrace_tests::{cluster::eventually, kernel::Signal, wire::Connection};
 
-use super::{HOSTILE, browser::Browser, producer, record, start_broker};
+use super::{HOSTILE, HOSTILE_SHOWN, browser::Browser, producer, record, start_broker};
 
 #[test]
 fn a_busy_topic_has_its_own_series_among_too_many_idle_ones() {
@@ -60,7 +60,7 @@ fn a_browser_shows_the_clients_of_a_shard_as_text() {
     let browser = Browser::open(&format!("http://{}/#view=shards", listener.0));
     eventually("the client shows", || {
         producer.send_and_wait(&record("orders", 1, &[7; 100_000])).expect("stored");
-        browser.texts("#shard-loads .name").contains(&HOSTILE.to_owned()).then_some(())
+        browser.texts("#shard-loads .name").contains(&HOSTILE_SHOWN.to_owned()).then_some(())
     });
     browser.click("#shard-loads tbody tr:last-child a");
     browser.wait_for_part("#shard-clients-title", "hard 1");
