@@ -20,6 +20,10 @@ const MORE_THAN_SOCKETS_HOLD: usize = 32 << 20;
 struct Pages(Mutex<Vec<Promise>>);
 
 impl Site for Pages {
+    fn takes_post(&self, path: &str) -> bool {
+        path == "/later"
+    }
+
     fn respond(&self, request: &Request<'_>) -> Reply {
         Reply::from(match request.path() {
             "/later" => {
@@ -115,6 +119,23 @@ fn responses_that_other_threads_owe_keep_no_scraper_out() {
     let waiting: Vec<_> = (0..METRICS_CLIENTS).map(later).collect();
     assert!(ask(&server, GET).ends_with("up 1\n"));
     assert!(!is_closed_within(&waiting[1], Duration::from_millis(10)), "it still waits");
+}
+
+#[test]
+fn a_queued_post_does_not_give_way() {
+    let pages = Arc::new(Pages::default());
+    let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
+    let server = Server::with_timeout(listener, None, pages.clone(), NEVER).expect("started");
+    let headers = "Content-Type: application/json\r\nX-Requested-With: a";
+    let post = send(&server, &format!("POST /later HTTP/1.1\r\n{headers}\r\n\r\n"));
+    let began = Instant::now();
+    while pages.0.lock().expect("not poisoned").is_empty() {
+        assert!(began.elapsed() < speed::TIMEOUT, "the request is not queued");
+        thread::yield_now();
+    }
+    let silent: Vec<_> = (0..=METRICS_CLIENTS).map(|_| send(&server, "")).collect();
+    assert!(is_closed_within(&silent[0], speed::TIMEOUT), "the oldest other one gave way");
+    assert!(!is_closed_within(&post, Duration::from_millis(10)), "it still waits");
 }
 
 #[test]

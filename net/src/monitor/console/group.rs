@@ -104,6 +104,7 @@ pub(super) fn describe(
     });
     let uncommitted = rows.iter().filter(|it| !it.members.is_empty() && it.committed.is_none());
     Ok(json!({
+        "id": id,
         "type": details.kind.name(),
         "state": group.state,
         "assignor": cut(&group.assignor),

@@ -44,11 +44,12 @@ fn the_console_needs_a_login_and_the_metrics_a_user_who_may_describe_the_cluster
         rig.run(line, "a\nb\n").expect(line);
     }
     let logins = ["", "admin:no", "ops:no", "app:hunter2-app", "admin:hunter2", "ops:hunter2"];
-    for (path, without_acl) in [("/", "200"), ("/metrics", "403"), ("/console/topics", "200")] {
+    for (path, without_acl) in [("/metrics", "403"), ("/console/topics", "200")] {
         let statuses = logins.map(|login| get(&rig, path, login, "")[9..12].to_owned());
         assert_eq!(statuses, ["401", "401", "401", without_acl, "200", "200"], "{path}");
     }
-    assert!(get(&rig, "/", "", "").contains("Authenticate: Basic"));
+    assert!(get(&rig, "/metrics", "", "").contains("Authenticate: Basic"));
+    assert!(get(&rig, "/", "", "").contains("Sign in"));
     assert!(get(&rig, "/readyz", "", "").starts_with("HTTP/1.1 200"));
     assert!(!get(&rig, "/console/topics", "app:hunter2-app", "").contains("orders"));
     assert!(

@@ -222,8 +222,9 @@ fn a_node_without_an_authorizer_shows_no_records_of_a_cluster_with_acls() {
 fn a_browser_links_to_a_record_and_downloads_it_for_a_user_who_may_only_read() {
     let mut node = start_with_a_reader();
     node.run("produce --topic open", "second\nthird\n");
-    let page = format!("http://ops:hunter2@{}/", node.listener.0);
+    let page = format!("http://{}/", node.listener.0);
     let browser = Browser::open(&page);
+    browser.sign_in("ops", "hunter2");
     browser.wait_for("h1", &["Topics and groups of ops"]);
     browser.wait_for("#topics td:first-child", &["open"]);
     browser.click("#topics a");
@@ -234,6 +235,7 @@ fn a_browser_links_to_a_record_and_downloads_it_for_a_user_who_may_only_read() {
     assert_eq!(link, "#topic=open&view=records&partition=0&offset=1");
     browser.go_to("about:blank");
     browser.go_to(&format!("{page}{}", link.as_str().expect("text")));
+    browser.sign_in("ops", "hunter2");
     browser.wait_for("#records pre.value", &["second"]);
     // The page shows what it would save, so that the test writes no file.
     let spy = "URL.createObjectURL = (it) => (it.text().then((it) => document.title = it), ''); \
@@ -241,7 +243,10 @@ fn a_browser_links_to_a_record_and_downloads_it_for_a_user_who_may_only_read() {
     browser.run(spy, "");
     browser.click("[data-download=value]");
     browser.wait_for("title", &["second"]);
-    assert_eq!(browser.complaints(), serde_json::json!([]));
+    // Only the requests before each login have failed.
+    let complaints = browser.complaints();
+    let mut each = complaints.as_array().expect("a list").iter();
+    assert!(each.all(|it| it.to_string().contains("status of 401")), "{complaints}");
     browser.go_to(&format!("{page}#topic=open&view=records&partition=0&offset=9"));
     browser.wait_for("#records-problem", &["Partition 0 has no record to show at offset 9."]);
 }
@@ -268,7 +273,8 @@ fn private_views_need_a_login_if_kafka_clients_need_one() {
 #[ignore = "long: needs chromium and chromedriver"]
 fn a_browser_is_refused_a_topic_that_its_user_may_not_read() {
     let node = Secured::start_with_acls();
-    let browser = Browser::open(&format!("http://ops:hunter2@{}/", node.listener.0));
+    let browser = Browser::open(&format!("http://{}/", node.listener.0));
+    browser.sign_in("ops", "hunter2");
     let open_records = |topic: &str| {
         browser.click("[data-tab=topics]");
         browser.click(&format!("#topics a[href='#topic={topic}']"));

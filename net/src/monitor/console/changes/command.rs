@@ -2,8 +2,6 @@
 
 use std::fmt::Display;
 
-use millrace_engine::text::escape_controls;
-
 /// The words after `millrace`. The frame adds the options that say how to connect.
 pub(super) struct Command(Vec<String>);
 
@@ -39,8 +37,7 @@ impl Command {
 /// So a word with such a character, or with another invisible one, has its bytes spelled out.
 fn quoted(word: &str) -> Option<String> {
     let plain = shlex::try_quote(word).ok()?;
-    let is_invisible = |it| matches!(it, '\u{61c}' | '\u{200b}'..='\u{200f}' | '\u{feff}');
-    if escape_controls(word) == word && !word.contains(is_invisible) {
+    if !word.contains(|it: char| it.is_control() || !it.is_ascii() && it.escape_debug().len() > 1) {
         return Some(plain.into_owned());
     }
     Some(format!("$'{}'", word.as_bytes().escape_ascii()))

@@ -4,7 +4,7 @@
 /* global document, navigator */
 
 import { post } from "./api.js";
-import { escaped } from "./contents.js";
+import { visible } from "./contents.js";
 import { byId, html, span } from "./dom.js";
 import { checkIdle, signInForChanges } from "./session.js";
 
@@ -66,8 +66,6 @@ export async function openChange(job, given, isComplete = false) {
   await (isComplete || !jobs.has(job) ? preview(job, given, null) : edit(job, given));
 }
 
-/** @type {(text: string) => string} Names come from other users, so nothing in them is hidden. */
-const visible = (text) => escaped(text, false);
 /** @type {(text: string, style?: string) => Child} */
 const paragraph = (text, style = "warning") => html("p", { class: style }, visible(text));
 
@@ -100,7 +98,8 @@ function control({ name, type = "text", options, value, placeholder = "", requir
   const choices = options?.map(([it, label]) => html("option", { value: it }, visible(label)));
   const tag = options ? "select" : type === "textarea" ? type : "input";
   const autocomplete = type === "password" ? "new-password" : "off";
-  const it = html(tag, { name, type, placeholder, autocomplete, spellcheck: "false" }, choices ?? null);
+  const it = html(tag, { name, type, placeholder, autocomplete }, choices ?? null);
+  it.spellcheck = false;
   if (type === "datetime-local") it.step = "any";
   it.required = Boolean(required);
   const start = given[name] ?? value;
@@ -126,7 +125,8 @@ async function edit(name, given) {
   });
   if (!isCurrent()) return;
   const controls = fields.map((it) => control(it, given));
-  const labels = fields.map((it, at) => html("label", { class: it.type ?? "" }, visible(it.label), controls[at]));
+  const labels = fields.map((it, at) =>
+    html("label", { class: it.type ?? "" }, visible(it.label), controls[at]));
   const problem = html("p", { class: "warning", role: "alert", hidden: "" });
   const form = html("form", { id: "change-form" }, labels, problem);
   const values = (all) => Object.fromEntries(all.map((it) => [it.name, valueOf(it)]));
@@ -158,7 +158,8 @@ async function edit(name, given) {
 function itemTable(items, heading, last) {
   const value = (text) => (text === null ? span("soft", "none") : visible(text));
   const row = (tag, cells) => html("tr", {}, cells.map((it) => html(tag, {}, it)));
-  const rows = items.map((it) => row("td", [visible(it.name), value(it.old), value(it.new), last(it)]));
+  const rows = items.map((it) =>
+    row("td", [visible(it.name), value(it.old), value(it.new), last(it)]));
   const head = html("thead", {}, row("th", ["", "Old", "New", heading]));
   return html("div", { class: "scroll" }, html("table", {}, head, html("tbody", {}, rows)));
 }
@@ -167,8 +168,9 @@ function itemTable(items, heading, last) {
 function commandBlock(commands) {
   if (commands.length === 0) return null;
   const text = commands.join("\n");
-  const copy = navigator.clipboard ? button("copy", "Copy", () => navigator.clipboard.writeText(text)) : null;
-  return [html("h4", {}, "The same on the command line ", copy), html("pre", {}, text)];
+  const { clipboard } = navigator;
+  const copy = clipboard ? button("copy", "Copy", () => clipboard.writeText(text)) : null;
+  return [html("h4", {}, "Equivalent command ", copy), html("pre", {}, text)];
 }
 
 /** @type {(job: string, form: Form, back: (() => void) | null) => Promise<void>} */
@@ -181,8 +183,9 @@ async function preview(job, form, back) {
     if (isCurrent()) draw("failed", "There is no preview", paragraph(error.message), buttons);
   });
   if (!isCurrent()) return;
-  const { title = "Run this command instead", items, warnings = [], obstacles, confirmation } = plan;
-  const order = { job, form: { ...form, ...plan.pinned }, state: plan.state, action: plan.action, confirmation };
+  const { title = "Use the command line", items, warnings = [], obstacles } = plan;
+  const { state, action, confirmation } = plan;
+  const order = { job, form: { ...form, ...plan.pinned }, state, action, confirmation };
   const canApply = items?.length > 0 && obstacles.length === 0;
   const main = button("apply", "Apply", () => apply(title, order, again), true);
   main.disabled = !canApply || Boolean(confirmation);
@@ -194,7 +197,9 @@ async function preview(job, form, back) {
     [...warnings, ...obstacles].map((it) => paragraph(it)),
     canApply && !plan.canUndo ? paragraph("The console cannot undo this change.", "soft") : null,
     commandBlock(plan.commands),
-    canApply && confirmation ? html("label", {}, `Type ${visible(confirmation)} to confirm`, typed) : null,
+    canApply && confirmation
+      ? html("label", {}, `Type ${visible(confirmation)} to confirm`, typed)
+      : null,
   ], [backButton, items ? main : null]);
 }
 

@@ -146,7 +146,7 @@ function navigate() {
     show(id);
     show(`${id}-pages`);
   }
-  ["settings", "group-claim", "schema"].forEach((id) => show(id));
+  ["settings", "group-claim", "group-changes", "schema"].forEach((id) => show(id));
   note("group-stall", null);
   document.body.classList.remove("refused");
   note("refusal", null);

@@ -5,6 +5,7 @@ import { visible } from "./contents.js";
 import { html, note, show, span } from "./dom.js";
 import { bar, chip, colour, link, name, pager, recordLink, some, table } from "./parts.js";
 import { withUncommitted } from "./parts.js";
+import { resetButton, skipButton } from "./reset.js";
 import { NONE, age, bytes, count, plural } from "./units.js";
 
 /** @typedef {import("./parts.js").Page} Page */
@@ -46,6 +47,7 @@ export function drawGroup(group) {
     ` ${missing} for ${plural(uncommitted, "assigned partition")}, whose lag is` +
     ` ${most === null ? "unknown" : `${most > 0 ? "up to " : ""}${plural(most, "record")}`}.`;
   show("group-claim", kind, facts, behind, uncommitted > 0 ? unknown : null);
+  show("group-changes", resetButton(group.id));
   const stalled = partitions.rows.filter((it) => it.stall !== null);
   const stall = (it) => `Delivery is stalled in ${it.topic}-${it.partition}: ${it.stall}.`;
   note("group-stall", stalled.map(stall).join("\n"));
@@ -79,6 +81,7 @@ export function drawGroup(group) {
     ["End offset", (it) => count(it.end)],
     ...lagColumns(partitions.rows),
     ["Next record", nextRecord, "left"],
+    ["", (it) => (it.lag > 0 ? skipButton(group.id, it.topic, it.partition) : null)],
   ], partitions.rows);
   pager("offsets", partitions, partitions.total === 0 ? "No offsets and no assignment." : "");
 }

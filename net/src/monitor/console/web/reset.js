@@ -10,7 +10,13 @@ defineJob(JOB, {
   title: ({ group }) => `Reset the offsets of the group ${group}`,
   fields: () => [
     { name: "topic", label: "Topic", placeholder: "All with offsets" },
-    { name: "partition", label: "Partition", type: "number", placeholder: "All", shownIf: (it) => it.topic !== "" },
+    {
+      name: "partition",
+      label: "Partition",
+      type: "number",
+      placeholder: "All",
+      shownIf: (it) => it.topic !== "",
+    },
     {
       name: "to",
       label: "Reset to",
@@ -26,7 +32,8 @@ defineJob(JOB, {
       ["time", `Time in ${Intl.DateTimeFormat().resolvedOptions().timeZone}`, "datetime-local"],
       ["offset", "Offset", "number"],
       ["shift", "Number, negative to go back", "number"],
-    ].map(([name, label, type]) => ({ name, label, type, required: true, shownIf: (it) => it.to === name })),
+    ].map(([name, label, type]) =>
+      ({ name, label, type, required: true, shownIf: (it) => it.to === name })),
   ],
   toForm: ({ topic, partition, to, ...values }, { group }) =>
     ({ group, topic: topic.trim() || null, partition, to, value: values[to] }),

@@ -2,7 +2,7 @@
 /* global document, location, window */
 
 import { login, pause, send } from "./api.js";
-import { escaped } from "./contents.js";
+import { visible } from "./contents.js";
 import { byId, html, note, show } from "./dom.js";
 
 const IDLE_MS = 30 * 60 * 1000;
@@ -48,15 +48,15 @@ function signOut() {
  * @type {(authorization: string | null) => Promise<string | null>}
  */
 async function loadSession(authorization) {
-  const response = await send("session", { signal: AbortSignal.timeout(TIMEOUT_MS) }, authorization);
-  const session = await response.json();
+  const signal = AbortSignal.timeout(TIMEOUT_MS);
+  const session = await (await send("session", { signal }, authorization)).json();
   changesNeedSignIn = session.changesNeedSignIn;
   document.body.classList.toggle("changes", session.offersChanges);
   document.body.classList.remove("signed-out");
   const button = (id, label) => [" ", html("button", { id }, label)];
   show(
     "session",
-    session.user === null ? null : html("b", {}, escaped(session.user, false)),
+    session.user === null ? null : html("b", {}, visible(session.user)),
     authorization ? button("sign-out", "Sign out") : null,
     changesNeedSignIn ? button("show-sign-in", "Sign in") : null,
   );
@@ -79,6 +79,7 @@ form.addEventListener("submit", async (event) => {
   const bytes = new TextEncoder().encode(`${user.value}:${password.value}`);
   const authorization = `Basic ${btoa(String.fromCharCode(...bytes))}`;
   password.value = "";
+  note("sign-in-problem", null);
   try {
     await loadSession(authorization);
   } catch (error) {
@@ -86,7 +87,6 @@ form.addEventListener("submit", async (event) => {
   }
   activeAt = Date.now();
   login.authorization = authorization;
-  note("sign-in-problem", null);
   form.hidden = true;
   signedIn.resolve();
   signedIn = Promise.withResolvers();
