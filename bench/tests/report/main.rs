@@ -156,8 +156,7 @@ fn the_partial_second_after_each_load_changes_no_chart() {
 fn the_fsync_floor_is_drawn_and_compared_with_the_targets_that_fsync() {
     let mut run = sample::run(12, &[sample::STEADY, sample::SPIKY]);
     assert!(!keep("no-floor", std::slice::from_ref(&run)).contains("fsync floor"));
-    run.targets[0].durability = "acks=all, flush.messages=1 (acknowledged means flushed)".into();
-    run.targets[1].durability = "acks=all, flush.messages=10 (acknowledged before it is".into();
+    run.targets[1].topic.insert("flush.messages".to_owned(), "10".to_owned());
     run.targets[0].ack_latency_us.p99 = Some(3_000.0);
     let latency_us = Latency { p99: Some(2_000.0), ..run.targets[0].ack_latency_us.clone() };
     run.fsync_floor = Some(FsyncFloor { latency_us, ..FsyncFloor::default() });
