@@ -35,6 +35,24 @@ fn a_new_version_gets_the_rules_and_tags_of_a_migrated_registry() {
 }
 
 #[test]
+fn a_writer_gets_no_version_from_another_context_in_place_of_one_with_its_rules() {
+    let rules = json!({"domainRules": [rule("hide", "PII")]});
+    let tags = json!({"tags": {"R.a": ["PII"]}});
+    for (path, config) in [
+        ("/config", json!({"defaultRuleSet": rules})),
+        ("/config/s", json!({"overrideRuleSet": rules})),
+        ("/config/s", json!({"defaultMetadata": tags})),
+    ] {
+        let (_broker, registry) = start_with_records(&[stored(":.dr:s", 1, 1, record_of(&["a"]))]);
+        assert_eq!(registry.get("/subjects/s/versions/latest")["subject"], ":.dr:s");
+        registry.done(&format!("PUT {path}"), &config);
+        registry.assert_refuses("GET /subjects/s/versions/latest", NONE, 40401, "");
+        registry.assert_refuses("POST /subjects/s", &record_of(&["a"]), 40401, "");
+        assert!(registry.get("/schemas/ids/1?subject=s")["schema"].is_string(), "readers go on");
+    }
+}
+
+#[test]
 fn defaults_lie_under_a_version_and_overrides_on_top() {
     let (mut broker, registry) = start();
     let config = json!({

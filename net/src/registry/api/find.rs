@@ -179,6 +179,12 @@ impl Call<'_> {
         }
     }
 
+    /// Whether a writer of `subject` may get a `version` from another context. It would lack the
+    /// rules that the configuration gives to `subject`, such as the encryption of a field.
+    pub(super) fn may_stand_for(&self, subject: &str, version: &Version) -> bool {
+        !self.adds_to_contracts(subject) && self.store.leads_to(subject, version)
+    }
+
     /// The stored schemas of all contexts are recognized together, because each stop starts the
     /// search again. Other jobs are not gathered, because each can hold a copy of the request.
     fn look_up_elsewhere(&self, subject: &str) -> Result<Option<Value>, Stop> {
@@ -186,7 +192,7 @@ impl Call<'_> {
         for namesake in self.store.namesakes(subject) {
             match self.look_up_in(namesake) {
                 Ok(Some(found)) => {
-                    if jobs.is_empty() && self.store.leads_to(subject, found.1) {
+                    if jobs.is_empty() && self.may_stand_for(subject, found.1) {
                         return self.shown_version(namesake, found).map(Some);
                     }
                     break;

@@ -152,7 +152,7 @@ impl Call<'_> {
         };
         let elsewhere = || {
             let found = self.store.namesakes(subject).find_map(|it| read(it).ok());
-            found.filter(|(_, it)| self.store.leads_to(subject, it.1))
+            found.filter(|(_, it)| self.may_stand_for(subject, it.1))
         };
         read(subject).or_else(|error: Error| elsewhere().ok_or(error))
     }
