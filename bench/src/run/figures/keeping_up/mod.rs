@@ -181,13 +181,19 @@ impl Observed {
         if seconds.end - seconds.start < LAG_PART_MIN_S {
             return Judgement::default();
         }
-        let lag_grows = |lags: &[Option<Lag>]| {
-            let delays = within(lags, seconds).map(|it| it?.as_ref()?.seconds);
-            grows(&Vec::from_iter(delays), LAG_JITTER_S)
+        let delays = |lags: &[Option<Lag>]| {
+            Vec::from_iter(within(lags, seconds).map(|it| it?.as_ref()?.seconds))
         };
-        let behind = self.group.partitions.iter().filter(|it| lag_grows(&it.lags) == Some(true));
+        let all = delays(&self.group.lags);
+        let usual_s = ends(&all).map_or(0.0, |it| it.0);
+        // A partition that was empty has not shown its usual delay, so it gets the group's.
+        let is_behind = |own: &Delays| {
+            let unseen_s = if finite(own).any(|it| it <= 0.0) { usual_s } else { 0.0 };
+            grows(own, LAG_JITTER_S + unseen_s) == Some(true)
+        };
+        let behind = self.group.partitions.iter().filter(|it| is_behind(&delays(&it.lags)));
         let behind = BTreeSet::from_iter(behind.map(|it| (it.topic.as_str(), it.partition)));
-        let has_backlog = if behind.is_empty() { lag_grows(&self.group.lags) } else { Some(true) };
+        let has_backlog = if behind.is_empty() { grows(&all, LAG_JITTER_S) } else { Some(true) };
         Judgement { keeps_up: has_backlog.map(|it| !it), behind }
     }
 

@@ -136,3 +136,22 @@ fn a_growing_lag_overrules_the_replies_only_if_the_group_commits_often() {
     };
     assert_eq!([5, 30].map(with_commits), [(Some(false), vec![2]), (Some(true), vec![])]);
 }
+
+#[test]
+fn a_quiet_partition_is_behind_only_beyond_the_delay_of_the_busy_ones() {
+    let beside_ten_seconds = |quiet: fn(f64) -> f64| {
+        let lags = |delay: &dyn Fn(f64) -> f64| {
+            let lag = |at| Some(Lag { records: 1, seconds: Some(delay(at)), has_committed: true });
+            Vec::from_iter((0..30).map(f64::from).map(lag))
+        };
+        let mut seen = Observed::default();
+        seen.group.lags = lags(&|at| quiet(at).max(10.0));
+        for (partition, lags) in [(0, lags(&|_| 10.0)), (1, lags(&quiet))] {
+            seen.group.partitions.push(PartitionLags { topic: "orders".into(), partition, lags });
+        }
+        verdict(&seen)
+    };
+    assert_eq!(beside_ten_seconds(|at| (at - 15.0).clamp(0.0, 10.0)), (Some(true), vec![]));
+    assert_eq!(beside_ten_seconds(|at| (at - 5.0).max(0.0)), (Some(false), vec![1]), "it is stuck");
+    assert_eq!(beside_ten_seconds(|at| 1.0 + at * 0.2), (Some(false), vec![1]), "it is busy");
+}
