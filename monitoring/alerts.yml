@@ -399,6 +399,23 @@ groups:
           summary: "The schema registry of {{ $labels.instance }} is {{ $value | humanizePercentage }} full"
           description: "A full registry refuses new versions. Find the client that keeps registering them, and delete unused ones permanently. See Schema registry in docs/reference/limits.md."
 
+      - alert: MillraceAuditLogBehind
+        expr: millrace_audit_delay_seconds > 60
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Audit events on {{ $labels.instance }} have waited for {{ $value | humanizeDuration }}"
+          description: "Requests go on, but a restart of that node or a full queue loses the events. Its log says why __millrace_audit takes none. Run `millrace cluster health`."
+
+      - alert: MillraceAuditEventsDropped
+        expr: increase(millrace_audit_dropped_events_total[10m]) > 0
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} has dropped audit events of the {{ $labels.queue }} queue"
+          description: "The topic __millrace_audit took no writes for too long, or there was a flood of distinct logins or denials. The node's log has audit: lines for the changes."
+
       - alert: MillraceCertificateExpiring
         expr: millrace_certificate_expiry_timestamp_seconds - time() < 14 * 86400
         for: 5m

@@ -21,7 +21,7 @@ use crate::{
     group::OFFSETS_TOPIC,
     limits::{HEARTBEAT_INTERVAL, MAJORITY_HEARD},
     meta::{
-        ControllerRun, Image, Record, Registration, SCHEMAS_TOPIC,
+        AUDIT_TOPIC, ControllerRun, Image, Record, Registration, SCHEMAS_TOPIC,
         controller::{Decisions, Liveness},
         replicated::decode_records,
     },
@@ -178,7 +178,10 @@ impl Controller {
             decisions.skip_topics_of(&settled.image);
         }
         requests.iter().for_each(|request| consider(&mut decisions, request));
-        for topic in image.topic(OFFSETS_TOPIC).into_iter().chain(image.topic(SCHEMAS_TOPIC)) {
+        let audit = image.topic(AUDIT_TOPIC).filter(|it| image.is_audit_log(it));
+        for topic in
+            [image.topic(OFFSETS_TOPIC), image.topic(SCHEMAS_TOPIC), audit].iter().flatten()
+        {
             decisions.grow(topic, self.node.options().config.cluster.offsets_replication_factor);
         }
         if let Some(topic) = image.topic(TRANSACTION_STATE_TOPIC) {

@@ -1,4 +1,4 @@
-//! A node's audit log: the calls that record an event, on any thread. None of them waits for a disk.
+//! A node's audit log: the calls that record an event, on any thread. None waits for a disk.
 //!
 //! `event` has the types and their OCSF JSON, `access` the logins and denials, and `queue` what
 //! waits for the topic. A shard empties the queues. docs/audit-log.md shows the events.
@@ -12,7 +12,7 @@ use std::{
         Arc, Mutex, MutexGuard, OnceLock, PoisonError,
         atomic::{AtomicBool, Ordering},
     },
-    time::SystemTime,
+    time::{Duration, SystemTime},
 };
 
 use millrace_engine::{io::oneshot, meta::Image, notice};
@@ -102,6 +102,12 @@ impl AuditLog {
     /// The events that wait for this partition.
     pub(crate) fn queue(&self, partition: usize) -> &Queue {
         &self.0.queues[partition]
+    }
+
+    /// The number of records that wait, and how long the oldest has.
+    pub(crate) fn backlog(&self) -> (usize, Duration) {
+        let [changes, access] = self.0.queues.each_ref().map(Queue::backlog);
+        (changes.0 + access.0, changes.1.max(access.1))
     }
 
     /// Records the number of events that this partition's queue has had no space for.

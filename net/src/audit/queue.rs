@@ -78,9 +78,12 @@ impl Queue {
         lock(&self.waiting).dropped += count;
     }
 
-    /// The number of events dropped since the last call.
+    /// The number of events dropped since the last call, once there is space to say so.
     pub(super) fn take_overflow(&self) -> u64 {
         let waiting = &mut *lock(&self.waiting);
+        if waiting.bytes >= AUDIT_QUEUE_BYTES {
+            return 0;
+        }
         waiting.dropped - std::mem::replace(&mut waiting.reported, waiting.dropped)
     }
 

@@ -32,7 +32,8 @@ use crate::{
         rebalance::{self, Rebalancer},
     },
     handler::{
-        Broker, DecodedRequests, DiskQueues, LoginTurns, ProducerIds, ResponseBudgets, Settings,
+        AuditTopic, Broker, DecodedRequests, DiskQueues, LoginTurns, ProducerIds, ResponseBudgets,
+        Settings,
     },
     limits,
     recorder::{Recorder, Refusal},
@@ -72,7 +73,11 @@ pub(super) async fn run(context: ShardContext<Message>, plan: Arc<Plan>) {
     let listed = Rc::new(Signal::default());
     env.spawn(list_partitions(shard.clone(), listed.clone()));
     race(until_online(&shard, &plan), shard.stopped()).await;
-    if shard.id().0 == 0 {
+    let audit = AuditTopic::new(broker.clone(), plan.security.audit().clone());
+    let audit = (shard.id().0 == 0).then(|| Rc::new(audit));
+    if let Some(audit) = audit.clone() {
+        let is_wanted = plan.config.console_changes();
+        env.spawn(async move { Box::pin(audit.run(is_wanted)).await });
         race(Box::pin(shard.forget_lost_share_offsets()), shard.stopped()).await;
         race(Box::pin(crate::handler::store_decoy_secrets(&broker)), shard.stopped()).await;
         start_accepting(&broker, &plan);
@@ -84,7 +89,8 @@ pub(super) async fn run(context: ShardContext<Message>, plan: Arc<Plan>) {
     let limit = AddressLimit::new(plan.address_counts.clone());
     race(serve(&broker, &connections, limit), shard.stopped()).await;
     let finish = async {
-        race(drain(&shard, &connections), env.sleep(limits::DRAIN_DEADLINE)).await;
+        race(drain(&shard, &connections, audit.as_deref()), env.sleep(limits::DRAIN_DEADLINE))
+            .await;
         if let Some(tiering) = tiering {
             super::tiering::stop(&env, &plan, tiering).await;
         }
@@ -307,10 +313,13 @@ async fn serve(broker: &Rc<Broker>, connections: &Rc<Connections>, mut limit: Ad
     }
 }
 
-/// Lets the connections finish the requests that they have read.
-async fn drain(shard: &Shard<RealEnv>, connections: &Connections) {
+/// Lets the connections finish the requests that they have read, and writes their audit events.
+async fn drain(shard: &Shard<RealEnv>, connections: &Connections, audit: Option<&AuditTopic>) {
     while connections.is_busy() {
         shard.env().sleep(limits::DRAIN_INTERVAL).await;
+    }
+    if let Some(audit) = audit {
+        audit.finish().await;
     }
     // Other shards may still ask for this one's partitions until they have drained too.
     shard.drained_everywhere().await;

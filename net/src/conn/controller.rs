@@ -113,6 +113,7 @@ impl Connection<'_> {
         while peer.login.needs_sasl() {
             self.exchange(ticket).await?;
         }
+        peer.audit_login();
         Some(())
     }
 

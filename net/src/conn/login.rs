@@ -40,8 +40,9 @@ pub(super) async fn run(shared: &Rc<Shared>, frames: &mut Frames) -> bool {
         pause_reading(shared, frames, pause).await;
     }
     shared.ticket.take();
-    if !has_logged_in {
-        shared.end();
+    match has_logged_in {
+        true => shared.peer.audit_login(),
+        false => shared.end(),
     }
     has_logged_in
 }

@@ -30,6 +30,7 @@ pub(crate) use self::{
     api::{sasl::step as sasl_step, scram_credentials::store_decoy_secrets},
     controller::{Controller, ControllerState},
     shared::{
+        audit_topic::AuditTopic,
         context::{Broker, Peer, Settings},
         decode_budget::DecodedRequests,
         disk_queues::DiskQueues,

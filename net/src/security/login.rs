@@ -98,6 +98,15 @@ impl Login {
         self.user.get_or_init(|| user);
     }
 
+    /// How the client has proven its user. `None` if it is anonymous, or a node that measures lag.
+    pub(crate) fn protocol(&self) -> Option<&'static str> {
+        match self.mechanism.get() {
+            Some(Mechanism::Lag) => None,
+            Some(mechanism) => Some(mechanism.name()),
+            None => self.user.get().map(|_| "TLS"),
+        }
+    }
+
     pub(crate) fn needs_sasl(&self) -> bool {
         !matches!(self.stage.get(), Stage::Open | Stage::Authenticated { .. })
     }

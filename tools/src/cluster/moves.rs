@@ -9,7 +9,9 @@ use std::{
 use clap::Args;
 use indicatif::{HumanBytes, ProgressBar, ProgressStyle};
 use millrace_engine::{
-    group::OFFSETS_TOPIC, meta::SCHEMAS_TOPIC, txn::TRANSACTION_STATE_TOPIC,
+    group::OFFSETS_TOPIC,
+    meta::{AUDIT_TOPIC, SCHEMAS_TOPIC},
+    txn::TRANSACTION_STATE_TOPIC,
     types::lean::LeanCollect,
 };
 use millrace_net::client::admin::Admin;
@@ -33,7 +35,8 @@ use crate::{
 const REPORT_INTERVAL: Duration = Duration::from_secs(10);
 
 /// The topics to which a cluster adds replicas by itself.
-const GROWING_TOPICS: [&str; 3] = [OFFSETS_TOPIC, TRANSACTION_STATE_TOPIC, SCHEMAS_TOPIC];
+const GROWING_TOPICS: [&str; 4] =
+    [OFFSETS_TOPIC, TRANSACTION_STATE_TOPIC, SCHEMAS_TOPIC, AUDIT_TOPIC];
 
 /// The flags of the commands that move replicas.
 #[derive(Debug, Args)]

@@ -8,13 +8,14 @@ use crate::{
 };
 
 /// Topics that hold the state of one cluster, and mean nothing in another.
-const INTERNAL: [&str; 6] = [
+const INTERNAL: [&str; 7] = [
     "__consumer_offsets",
     "__transaction_state",
     "__share_group_state",
     "__cluster_metadata",
     "__remote_log_metadata",
     "__millrace_mirror",
+    "__millrace_audit",
 ];
 
 /// How the names start of topics in which a vendor keeps the state of one cluster. The topics of

@@ -141,10 +141,10 @@ impl Restore {
         }
     }
 
-    /// The brokers replace the internal topics that a client has created by looking for a group.
+    /// The brokers replace the internal topics that an empty cluster may have.
     fn check_empty(&self, admin: &mut Admin) -> Outcome {
         let is_in_the_way = |name: &&String| match self.only.is_empty() {
-            true => !is_coordinators(name),
+            true => !is_automatic(name),
             false => self.only.contains(name),
         };
         let topics = admin.fresh_metadata(None)?.topics;
@@ -199,7 +199,7 @@ impl Restore {
             listed.map_or_else(|error| faults.push(format!("; {error}")), |it| found.push(it));
         }
         let ids: Vec<_> = found.iter().map(Backup::id).collect();
-        let has_topics = |it: &Backup| !it.topic_names().all(is_coordinators);
+        let has_topics = |it: &Backup| !it.topic_names().all(is_automatic);
         found.retain(|it| wanted.map_or(has_topics(it), |id| it.id() == id));
         let describe = |it: &Backup| {
             let topics = counted(it.topic_names().count(), "topic");
@@ -317,9 +317,12 @@ impl Restore {
     }
 }
 
-/// Whether a client creates this topic just by looking for a coordinator.
-fn is_coordinators(topic: &str) -> bool {
-    matches!(topic, "__consumer_offsets" | "__transaction_state")
+/// Whether a client creates this topic just by looking for a coordinator, or a node by itself.
+fn is_automatic(topic: &str) -> bool {
+    matches!(
+        topic,
+        "__consumer_offsets" | "__transaction_state" | millrace_engine::meta::AUDIT_TOPIC
+    )
 }
 
 /// Refuses to take the bucket from a cluster that is running.

@@ -10,6 +10,7 @@ use crate::{
         MIRROR_FIRST_EPOCH_MAX, OFFSETS, PRODUCER_ID_RANGE,
     },
     meta::{
+        image::audit::AUDIT_TOPIC,
         image::{Topic, state::State},
         records::{
             levels::MIRROR_LEVEL, partition::PartitionState, record::Record,
@@ -63,6 +64,9 @@ impl State {
         change: &MirrorChange,
         new_id: &mut NewId<'_>,
     ) -> Result<Vec<Record>, Refusal> {
+        if name == AUDIT_TOPIC && self.image().is_auditing() {
+            return Err(super::audit::protected("mirror"));
+        }
         let id = new_id(self)?;
         let known = self.image().topic(name).and_then(|topic| self.image().mirror(topic.id));
         let with_source = |source| known.filter(|it| it.source.as_ref() == Some(source));

@@ -1,6 +1,7 @@
 //! Decides which records to write, for admin commands and for the controller. It does no I/O.
 
 pub(super) mod assignment;
+mod audit;
 mod client_metrics;
 pub(super) mod command;
 pub(crate) mod controller;

@@ -181,6 +181,7 @@ impl State {
         }
         let overrides = self.new_overrides(new)?;
         let count = self.new_partition_count(new)?;
+        self.keep_audit_log(&new.name, (count, &overrides), "create")?;
         self.check_partition_limit(count)?;
         self.check_total(count)?;
         let partitions = self.new_partitions(new, id, count)?;
@@ -304,7 +305,7 @@ impl State {
                 "Topic deletion is disabled (delete.topic.enable is false on node {node})."
             )));
         }
-        self.protect_schemas(topic, "delete")?;
+        self.protect(topic, "delete")?;
         Ok(Plan::new(Record::TopicRemoved(topic.id), false, PlanOutcome::Deleted(topic.id)))
     }
 
@@ -330,7 +331,7 @@ impl State {
                  increase."
             )));
         };
-        self.protect_schemas(topic, "add partitions to")?;
+        self.protect(topic, "add partitions to")?;
         self.check_partition_limit(count)?;
         self.check_total(added)?;
         let factor = topic.partitions.first().map_or(1, |it| it.replicas.len() - it.removing.len());
@@ -362,6 +363,8 @@ impl State {
         self.check_overrides(&overrides)?;
         self.check_tiering(&topic.name, Some(topic), &overrides)?;
         self.keep_schemas_compacted(topic, &overrides)?;
+        let shape = (topic.partitions.len(), &overrides);
+        self.keep_audit_log(&topic.name, shape, "make this change to")?;
         let answer = PlanOutcome::Altered(topic.id);
         if overrides == topic.overrides {
             // A change to what already is so is common in tools that declare a wanted state.

@@ -110,7 +110,7 @@ impl State {
             RestoreStep::Deleted(tier) => Vec::from_iter(deleted(tier)),
             RestoreStep::Remove(id) => {
                 let topic = self.image().topic_by_id(*id);
-                assert!(topic.is_none_or(|it| it.is_coordinators()), "no user's topic is removed");
+                assert!(topic.is_none_or(|it| it.is_automatic()), "no user's topic is removed");
                 Vec::from_iter(topic.map(|_| Record::TopicRemoved(*id)))
             }
             RestoreStep::Forget(id) => {

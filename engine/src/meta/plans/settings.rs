@@ -114,7 +114,10 @@ impl State {
         after.apply(&record).map_err(|error| Refusal::InvalidRequest(error.to_string()))?;
         self.check_tier_settings(after.image())?;
         self.keep_schemas_compacted_by_default(after.image())?;
-        let records = if is_same { Vec::new() } else { vec![record] };
+        let begins_auditing = after.broker().audits() && !self.broker().audits();
+        let mut records =
+            Vec::from_iter(if begins_auditing { self.plan_auditing()? } else { None });
+        records.extend((!is_same).then_some(record));
         Ok(Plan { records, validate_only, answer: PlanOutcome::SettingsAltered })
     }
 

@@ -10,7 +10,12 @@ use super::{
 use crate::{
     config::{Overrides, TIER_RESTORE, TierAction, TierRequest, TierSettings, TopicConfig},
     meta::{
-        image::{Image, Topic, schemas::SCHEMAS_TOPIC, state::State},
+        image::{
+            Image, Topic,
+            audit::{AUDIT_TOPIC, suits_audit_log},
+            schemas::SCHEMAS_TOPIC,
+            state::State,
+        },
         records::{levels::TIER_LEVEL, name::CLUSTER_METADATA, record::Record},
     },
     types::{Tier, TierId, TierState, TopicId},
@@ -136,7 +141,7 @@ impl State {
         if request.is_some_and(|it| it.action != TierAction::Restore) {
             return Ok(());
         }
-        before.topics().find(|topic| !topic.is_coordinators()).map_or(Ok(()), |topic| {
+        before.topics().find(|topic| !topic.is_automatic()).map_or(Ok(()), |topic| {
             Err(Refusal::InvalidRequest(format!(
                 "{TIER_RESTORE} needs an empty cluster, but this one has the topic {}.",
                 topic.name
@@ -146,9 +151,11 @@ impl State {
 }
 
 impl Topic {
-    /// Whether it is one of the topics that a client creates by looking for a coordinator.
-    pub(crate) fn is_coordinators(&self) -> bool {
+    /// Whether an empty cluster may have it: a client has looked for a coordinator, or a node has
+    /// turned auditing on.
+    pub(crate) fn is_automatic(&self) -> bool {
         matches!(&*self.name, "__consumer_offsets" | "__transaction_state")
+            || &*self.name == AUDIT_TOPIC && suits_audit_log(self.partitions.len(), &self.overrides)
     }
 
     /// `Some` if it is to have a tier, with whether that is a backup.

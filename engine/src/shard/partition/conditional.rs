@@ -17,7 +17,8 @@ use crate::{
 pub(in crate::shard) enum Condition {
     /// The leader has this epoch, and only barriers follow this offset.
     EndsAt(LeaderEpoch, Offset),
-    /// Always. The batch changes nothing, and its commit proves that this replica still leads.
+    /// Always. The batch changes nothing for other writers. Its commit proves that this replica
+    /// still leads.
     Barrier,
 }
 

@@ -1,4 +1,5 @@
 //! Reads and appends to the topic of the schema registry, on whichever shard or node leads it.
+//! The audit log appends to its topic in the same way.
 //!
 //! It does not know what the records mean. docs/design/schema-registry.md has the safety rules.
 
@@ -104,6 +105,23 @@ impl<E: Env> SchemaLog<E> {
             return Ok(());
         }
         self.call(first_partition(topic), Ask::Barrier).await.map(drop)
+    }
+
+    /// Succeeds when `events` are committed in the audit log, with this node's ID as their key.
+    /// After a failure they may still be stored.
+    pub async fn append_audit_events(
+        &self,
+        target: TopicPartition,
+        events: &[String],
+        is_retry: bool,
+    ) -> Result<(), Failure> {
+        let image = self.shard.image();
+        // An older node would take the call for a corrupt frame.
+        image.supports_audit_log().then_some(()).ok_or(Failure::NotOwner)?;
+        let key = image.node_id().0.to_string();
+        let records = events.iter().map(|it| (key.as_bytes(), Some(it.as_bytes())));
+        let batch = Change::new(records, self.shard.env().wall_ms()).ok_or(Failure::Invalid)?.0;
+        self.call(target, Ask::Audit { is_retry, batch }).await.map(drop)
     }
 
     /// Whether [`OTHER_REGISTRY_GROUP`] has members.

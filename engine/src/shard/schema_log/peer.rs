@@ -1,4 +1,5 @@
-//! The calls of the schema registry between nodes. docs/design/format-peer.md has their bytes.
+//! The calls of the schema registry and the audit log between nodes. docs/design/format-peer.md has
+//! their bytes.
 
 use std::sync::Arc;
 
@@ -12,6 +13,7 @@ const READ: i16 = 8;
 const APPEND: i16 = 9;
 const BARRIER: i16 = 10;
 const MEMBERS: i16 = 11;
+const AUDIT: i16 = 12;
 
 /// A request to the leader of `target`.
 pub(in crate::shard) struct SchemaCall {
@@ -36,6 +38,11 @@ pub(super) enum Ask {
     Barrier,
     /// Asks a group coordinator whether another registry runs.
     Members,
+    /// Appends to the audit log. After a failure, the same events may be in the log already.
+    Audit {
+        is_retry: bool,
+        batch: Vec<u8>,
+    },
 }
 
 impl SchemaCall {
@@ -45,6 +52,7 @@ impl SchemaCall {
             Ask::Append { .. } => APPEND,
             Ask::Barrier => BARRIER,
             Ask::Members => MEMBERS,
+            Ask::Audit { .. } => AUDIT,
         });
         out.partition(self.target);
         match &self.ask {
@@ -55,6 +63,10 @@ impl SchemaCall {
             Ask::Append { end, epoch, batch } => {
                 out.i64(end.0);
                 out.i32(epoch.0);
+                out.bytes(batch);
+            }
+            Ask::Audit { is_retry, batch } => {
+                out.i8((*is_retry).into());
                 out.bytes(batch);
             }
             Ask::Barrier | Ask::Members => {}
@@ -79,6 +91,7 @@ impl SchemaCall {
             },
             BARRIER => Ask::Barrier,
             MEMBERS => Ask::Members,
+            AUDIT => Ask::Audit { is_retry: from.i8()? != 0, batch: from.bytes()?.to_vec() },
             _ => return Err(RecordError),
         };
         Ok(Self { target, ask })

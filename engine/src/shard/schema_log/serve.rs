@@ -1,4 +1,4 @@
-//! The leader's side of the schema registry's calls.
+//! The leader's side of the schema registry's calls, and of the audit log's.
 
 use std::rc::Rc;
 
@@ -11,7 +11,7 @@ use crate::{
     group::call::{Call, GroupResponse, Refusal},
     io::{Env, buf::Slice},
     limits::REPLICATION_READ_BYTES,
-    meta::{Image, SCHEMAS_TOPIC, Topic},
+    meta::{AUDIT_TOPIC, Image, SCHEMAS_TOPIC, Topic},
     shard::{
         Shard,
         failure::Failure,
@@ -28,7 +28,11 @@ impl<E: Env> Request<E> for SchemaCall {
 
     async fn serve(self, shard: Shard<E>) -> Self::Response {
         let (image, env) = (shard.image(), shard.env());
-        let leader = || Leader::find(&shard, &image, self.target);
+        let topic = match self.ask {
+            Ask::Audit { .. } => image.topic(AUDIT_TOPIC).filter(|it| image.is_audit_log(it)),
+            _ => image.topic(SCHEMAS_TOPIC),
+        };
+        let leader = || Leader::find(&shard, &image, topic.map(|it| &**it), self.target);
         let (batch, condition) = match self.ask {
             Ask::Members => return Box::pin(has_members(&shard, self.target)).await,
             Ask::Read { offset, last_epoch, token } => {
@@ -37,6 +41,14 @@ impl<E: Env> Request<E> for SchemaCall {
                 return Box::pin(leader.read(offset, last_epoch)).await.map(|it| it.encode());
             }
             Ask::Append { end, epoch, batch } => (batch, Condition::EndsAt(epoch, end)),
+            Ask::Audit { is_retry, batch } => {
+                // While nothing commits, copies from retries would push out the older events.
+                let offsets = leader()?.partition.log().offsets();
+                if is_retry && offsets.high_watermark() < offsets.log_end() {
+                    return Err(Failure::NotEnoughReplicasAfterAppend);
+                }
+                (batch, Condition::Barrier)
+            }
             Ask::Barrier => {
                 let noop = Change::new([(NOOP_KEY, None)], env.wall_ms());
                 (noop.expect("it has a record").0, Condition::Barrier)
@@ -57,7 +69,7 @@ async fn has_members<E: Env>(shard: &Shard<E>, id: TopicPartition) -> Result<Vec
     }
 }
 
-/// The registry's partition, while this shard leads it.
+/// The partition of a call, while this shard leads it.
 struct Leader<'a, E: Env> {
     image: &'a Image,
     topic: &'a Topic,
@@ -65,9 +77,13 @@ struct Leader<'a, E: Env> {
 }
 
 impl<'a, E: Env> Leader<'a, E> {
-    fn find(shard: &Shard<E>, image: &'a Image, id: TopicPartition) -> Result<Self, Failure> {
-        let topic = image.topic(SCHEMAS_TOPIC).filter(|it| it.id == id.topic);
-        let topic = topic.ok_or(Failure::NotOwner)?;
+    fn find(
+        shard: &Shard<E>,
+        image: &'a Image,
+        topic: Option<&'a Topic>,
+        id: TopicPartition,
+    ) -> Result<Self, Failure> {
+        let topic = topic.filter(|it| it.id == id.topic).ok_or(Failure::NotOwner)?;
         let partition = shard.find(id).filter(|it| it.leads()).ok_or_else(|| shard.absence(id))?;
         Ok(Self { image, topic, partition })
     }

@@ -93,7 +93,7 @@ impl<E: Env> Task<'_, E> {
             Box::pin(self.check_owner(&backup)).await?;
         }
         if is_whole && !has_begun {
-            let early = self.image.topics().filter(|topic| topic.is_coordinators());
+            let early = self.image.topics().filter(|topic| topic.is_automatic());
             self.submit(early.map(|topic| RestoreStep::Remove(topic.id)).collect::<Vec<_>>())
                 .await?;
             self.submit(backup.saved().others.iter().cloned().map(RestoreStep::Record)).await?;

@@ -8,7 +8,7 @@ use super::{Admin, Resource, checked, missing, records::leader_of};
 use crate::{
     error::{ClientError, Result},
     wire::{
-        clocks, limit_use, log_faults, queues, set_aside, slow_disks,
+        audit_backlog, clocks, limit_use, log_faults, queues, set_aside, slow_disks,
         tag::Tag,
         tier_status,
         typed::{
@@ -145,6 +145,16 @@ impl Admin {
     pub fn limit_use(&mut self, node_id: i32) -> Result<Vec<LimitUse>> {
         let response = self.ask_with(limit_use::TAG, node_id)?;
         Ok(limit_use::decode(&response.unknown_tagged_fields))
+    }
+
+    /// How long the oldest audit event of the broker `node_id` has waited for its topic. It is zero
+    /// if none waits, for Kafka, and for Millrace up to 0.7.0.
+    ///
+    /// # Errors
+    /// As [`Admin::set_aside_usage`].
+    pub fn audit_delay(&mut self, node_id: i32) -> Result<std::time::Duration> {
+        let response = self.ask_with(audit_backlog::TAG, node_id)?;
+        Ok(audit_backlog::decode(&response.unknown_tagged_fields).unwrap_or_default())
     }
 
     /// Up to 20 partitions of the broker `node_id` in which a share group waits for an operator.

@@ -10,6 +10,7 @@
 //! [`DecodeError`] means that the connection is to be closed, as Kafka does.
 
 pub mod api_versions;
+pub mod audit_backlog;
 pub mod clocks;
 pub mod coverage;
 mod cursor;

@@ -54,7 +54,9 @@ async fn delete(
         Some(known) if is_internal(&known.name) => Err(ErrorCode::InvalidTopicException),
         // As in Kafka: a compacted log keeps each key's last record, whoever asks.
         Some(known) if !known.config.cleanup_policy.delete => Err(ErrorCode::PolicyViolation),
-        Some(known) if image.protects_schemas_in(known) => Err(ErrorCode::PolicyViolation),
+        Some(known) if image.protects_schemas_in(known) || image.protects_audit_log_in(known) => {
+            Err(ErrorCode::PolicyViolation)
+        }
         Some(known) if image.mirror_state(known.id).is_frozen() => Err(ErrorCode::PolicyViolation),
         Some(known) => {
             let key = TopicPartition { topic: known.id, partition: index };

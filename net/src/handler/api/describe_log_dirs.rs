@@ -24,8 +24,8 @@ use crate::{
         DescribeLogDirsResult, DescribeLogDirsTopic,
     },
     wire::{
-        clocks, limit_use, load, log_faults, queues, set_aside, slow_disks, tier_status,
-        typed::TaggedFields,
+        audit_backlog, clocks, limit_use, load, log_faults, queues, set_aside, slow_disks,
+        tier_status, typed::TaggedFields,
     },
 };
 
@@ -33,7 +33,7 @@ use crate::{
 type Wanted<'a> = Option<HashSet<(&'a str, i32)>>;
 
 pub(in crate::handler) async fn describe_log_dirs(
-    Context { broker, .. }: Context<'_>,
+    Context { broker, peer, .. }: Context<'_>,
     request: DescribeLogDirsRequest,
 ) -> DescribeLogDirsResponse {
     if log_faults::TAG.is_in(&request.unknown_tagged_fields) {
@@ -41,6 +41,14 @@ pub(in crate::handler) async fn describe_log_dirs(
     }
     if load::TAG.is_in(&request.unknown_tagged_fields) {
         return describe_load(broker).await;
+    }
+    if audit_backlog::TAG.is_in(&request.unknown_tagged_fields) {
+        // The nodes of one host share their audit log.
+        let is_first = broker.nodes.index_of(broker.shard.id()) == 0;
+        let fields = is_first.then(|| audit_backlog::encode(peer.audit().backlog().1));
+        return filled!(DescribeLogDirsResponse {
+            unknown_tagged_fields: fields.unwrap_or_default()
+        });
     }
     let wanted: Wanted<'_> = request.topics.as_ref().map(|topics| {
         let named = topics.iter().flat_map(|topic| {

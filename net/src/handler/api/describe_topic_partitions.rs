@@ -170,7 +170,7 @@ fn describe(
     filled!(DescribeTopicPartitionsResponseTopic {
         name: Some((&*topic.name).into()),
         topic_id: uuid(topic.id),
-        is_internal: is_internal(&topic.name),
+        is_internal: is_internal(&topic.name) || broker.image().is_audit_log(topic),
         partitions: partitions.collect(),
     })
 }

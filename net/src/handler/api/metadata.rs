@@ -306,7 +306,7 @@ async fn describe(
     filled!(MetadataResponseTopic {
         name: Some((&*topic.name).into()),
         topic_id: uuid(topic.id),
-        is_internal: is_internal(&topic.name),
+        is_internal: is_internal(&topic.name) || image.is_audit_log(topic),
         partitions: partitions,
     })
 }

@@ -3,6 +3,7 @@
 use millrace_engine::{
     acl::{CLUSTER_NAME, Operation, Resource, ResourceType},
     config::NodeStates,
+    meta::AUDIT_TOPIC,
 };
 
 use super::{Admitted, Check, Rule, Verdict, adding, message, split};
@@ -47,6 +48,14 @@ fn decide(check: &Check<'_>, resource_type: i8, name: &str) -> Result<(), ErrorC
     }
 }
 
+/// A shorter retention would remove the audit log, which only an operator may turn off.
+fn decide_alteration(check: &Check<'_>, resource_type: i8, name: &str) -> Result<(), ErrorCode> {
+    if resource_type == TOPIC && name == AUDIT_TOPIC && check.image.is_auditing() {
+        check.guard.require(Operation::Alter, Resource::CLUSTER)?;
+    }
+    decide(check, resource_type, name)
+}
+
 /// The lists of [`NodeStates`] remove voters, move leaders and unregister brokers. They need the
 /// permission of the APIs that do the same, in place of AlterConfigs.
 fn decide_changes(check: &Check<'_>, resource: &IncrementalResource) -> Result<(), ErrorCode> {
@@ -57,7 +66,7 @@ fn decide_changes(check: &Check<'_>, resource: &IncrementalResource) -> Result<(
             return Ok(());
         }
     }
-    decide(check, resource.resource_type, &resource.resource_name)?;
+    decide_alteration(check, resource.resource_type, &resource.resource_name)?;
     let configs = resource.configs.iter().filter(|_| resource.resource_type == GROUP);
     let mut sets = configs.filter(|it| it.config_operation != DELETE);
     sets.try_for_each(|it| {
@@ -88,7 +97,7 @@ fn decide_group_setting(
 
 /// A replacement changes only those lists of [`NodeStates`] that it names.
 fn decide_replacement(check: &Check<'_>, resource: &AlterConfigsResource) -> Result<(), ErrorCode> {
-    decide(check, resource.resource_type, &resource.resource_name)?;
+    decide_alteration(check, resource.resource_type, &resource.resource_name)?;
     for it in resource.configs.iter().filter(|_| resource.resource_type == GROUP) {
         decide_group_setting(check, &resource.resource_name, &it.name, it.value.as_deref())?;
     }

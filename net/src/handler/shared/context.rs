@@ -211,6 +211,13 @@ impl Peer {
         self.audit().failed_login(self.login.listener().name(), self.address, user, reason);
     }
 
+    /// Writes its complete login to the audit log.
+    pub(crate) fn audit_login(&self) {
+        if let Some(protocol) = self.login.protocol() {
+            self.audit().logged_in(&self.actor(), protocol);
+        }
+    }
+
     /// The node's audit log.
     pub(crate) fn audit(&self) -> &AuditLog {
         self.login.listener().audit()

@@ -3,7 +3,10 @@
 use millrace_engine::{
     config::BrokerConfig,
     group::OFFSETS_TOPIC,
-    meta::{Command, NewTopic, SCHEMAS_TOPIC, SCHEMAS_TOPIC_SETTINGS},
+    meta::{
+        AUDIT_PARTITIONS, AUDIT_TOPIC, AUDIT_TOPIC_SETTINGS, Command, NewTopic, SCHEMAS_TOPIC,
+        SCHEMAS_TOPIC_SETTINGS,
+    },
     txn::TRANSACTION_STATE_TOPIC,
     types::lean::LeanCollect,
 };
@@ -59,6 +62,9 @@ pub(in crate::handler) fn new_topic(config: &BrokerConfig, brokers: usize, name:
             transactions.topic_segment_bytes,
         ),
         SCHEMAS_TOPIC => (1, config.cluster.offsets_replication_factor, Default::default()),
+        AUDIT_TOPIC => {
+            (AUDIT_PARTITIONS.into(), config.cluster.offsets_replication_factor, Default::default())
+        }
         _ => return topic,
     };
     topic.partitions = partitions;
@@ -81,6 +87,8 @@ pub(in crate::handler) fn new_topic(config: &BrokerConfig, brokers: usize, name:
     }
     if name == SCHEMAS_TOPIC {
         configs = SCHEMAS_TOPIC_SETTINGS.into();
+    } else if name == AUDIT_TOPIC {
+        configs = AUDIT_TOPIC_SETTINGS.into();
     }
     let owned = |(name, value): (&str, &str)| (name.to_owned(), Some(value.to_owned()));
     topic.configs = configs.into_iter().map(owned).collect_map();

@@ -1,5 +1,6 @@
 //! The machinery that the API handlers share. Nothing here imports an API handler.
 
+pub(super) mod audit_topic;
 pub(super) mod call;
 pub(super) mod cluster;
 pub(super) mod context;

@@ -29,6 +29,8 @@ use super::{
 };
 use crate::limits::{OFFSETS_TOPIC_WAIT_MS, REGISTRY_QUEUE};
 
+const NO_LEADER: &str = "has no leader that responds";
+
 /// What the registry asks of its topic.
 pub(crate) enum TopicRequest {
     /// Reads in the background. It changes nothing, not even the protocol level.
@@ -261,20 +263,26 @@ fn check_writable(topic: &Topic, state: MirrorState, change: &Change) -> Result<
     Ok(())
 }
 
+/// What is wrong with a topic whose call has failed, as the rest of a sentence.
+pub(super) fn cause_of(failure: Failure) -> &'static str {
+    match failure {
+        Failure::NotEnoughReplicas | Failure::NotEnoughReplicasAfterAppend => {
+            "has too few in-sync replicas"
+        }
+        Failure::Full | Failure::Storage | Failure::PossiblyStored => {
+            "is on a disk that is full or has failed"
+        }
+        Failure::Corrupt => "has a corrupt record",
+        Failure::Invalid => "has refused the request",
+        _ => NO_LEADER,
+    }
+}
+
 impl From<Failure> for TopicFailure {
     fn from(failure: Failure) -> Self {
-        let cause = match failure {
-            Failure::NotEnoughReplicas | Failure::NotEnoughReplicasAfterAppend => {
-                "has too few in-sync replicas"
-            }
-            Failure::Full | Failure::Storage | Failure::PossiblyStored => {
-                "is on a disk that is full or has failed"
-            }
-            Failure::Corrupt => "has a corrupt record",
-            Failure::Invalid => "has refused the request",
-            _ => "or its group coordinator has no leader that responds",
-        };
-        Self::Transient(format!("The topic {SCHEMAS_TOPIC} {cause}."))
+        let cause = cause_of(failure);
+        let or = if cause == NO_LEADER { "or its group coordinator " } else { "" };
+        Self::Transient(format!("The topic {SCHEMAS_TOPIC} {or}{cause}."))
     }
 }
 

@@ -47,6 +47,16 @@ pub(super) fn security(page: &mut Page, view: &View<'_>) {
     page.one("millrace_authentication_failures_total", help, audit::failed_logins());
     let help = "Operations that the authorizer denied.";
     page.one("millrace_authorization_denials_total", help, audit::denials());
+    let log = view.security.audit();
+    let (records, delay) = log.backlog();
+    page.one("millrace_audit_enabled", "1 while auditing is on.", log.is_on());
+    page.one("millrace_audit_queued_events", "Audit events that wait for their topic.", records);
+    let help = "How long the oldest of them has waited.";
+    page.one("millrace_audit_delay_seconds", help, delay.as_secs_f64());
+    let dropped = [("changes", audit::CHANGES), ("access", audit::ACCESS)]
+        .map(|(name, partition)| (label("queue", name), log.queue(partition).dropped()));
+    let help = "Audit events for which there was no space.";
+    page.each("millrace_audit_dropped_events_total", help, dropped);
     let expiries = view.security.expiries().into_iter().map(|(listener, store, expiry_s)| {
         ([label("listener", listener), label("store", store)].concat(), expiry_s)
     });

@@ -8,6 +8,7 @@ use std::collections::VecDeque;
 use millrace_engine::{
     batch::{Codec, TimestampType},
     io::{buf::Chain, runtime::RealEnv},
+    meta::AUDIT_TOPIC,
     meta::{PartitionState, Topic},
     shard::{Claim, ClaimedBatch, ProduceGroup},
     types::{PartitionIndex, TopicPartition},
@@ -261,7 +262,9 @@ fn find_partition<'a>(
     };
     let state = usize::try_from(index).ok().and_then(|index| topic.partitions.get(index));
     let state = state.ok_or(ErrorCode::UnknownTopicOrPartition)?;
-    if !started.may_write_internal && internal_topics::is_internal(&topic.name) {
+    if (!started.may_write_internal && internal_topics::is_internal(&topic.name))
+        || (&*topic.name == AUDIT_TOPIC && broker.image().protects_audit_log_in(topic))
+    {
         return Err(ErrorCode::InvalidTopicException);
     }
     if state.isr.len() > 1 && broker.is_cut_off() {

@@ -95,6 +95,7 @@ pub(in crate::handler) async fn add_partitions_to_txn(
         match topic {
             // Kafka refuses internal topics with this code.
             _ if is_internal(name) => Err(ErrorCode::TopicAuthorizationFailed),
+            Some(it) if image.protects_audit_log_in(it) => Err(ErrorCode::TopicAuthorizationFailed),
             Some(topic) => Ok((topic.name.clone(), index)),
             None => Err(ErrorCode::UnknownTopicOrPartition),
         }
