@@ -520,9 +520,6 @@ pub(crate) const AUDIT_COMMIT_WAIT: Duration = Duration::from_secs(1);
 /// The pause after the audit log's topic has refused a write, and between attempts to turn it on.
 pub(crate) const AUDIT_RETRY: Duration = Duration::from_millis(200);
 
-/// From this wait of an audit event on, `cluster health` reports it.
-pub(crate) const AUDIT_DELAY_MAX: Duration = Duration::from_secs(3);
-
 /// The resources in one record of the audit log. A batch ends once it has this size too.
 pub(crate) const AUDIT_PART_BYTES: usize = 256 << 10;
 

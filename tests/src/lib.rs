@@ -4,6 +4,7 @@
 //! of ours. Knows no inside of a broker: a suite sees one only through a socket, a signal or a
 //! file, so that what it shows holds for any build.
 
+pub mod audit_log;
 pub mod broker;
 pub mod bystander;
 pub mod cgroup;

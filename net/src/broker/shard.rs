@@ -76,7 +76,7 @@ pub(super) async fn run(context: ShardContext<Message>, plan: Arc<Plan>) {
     let audit = AuditTopic::new(broker.clone(), plan.security.audit().clone());
     let audit = (shard.id().0 == 0).then(|| Rc::new(audit));
     if let Some(audit) = audit.clone() {
-        let is_wanted = plan.config.console_changes();
+        let is_wanted = plan.config.metrics.console_changes;
         env.spawn(async move { Box::pin(audit.run(is_wanted)).await });
         race(Box::pin(shard.forget_lost_share_offsets()), shard.stopped()).await;
         race(Box::pin(crate::handler::store_decoy_secrets(&broker)), shard.stopped()).await;

@@ -14,12 +14,15 @@ use std::{
 };
 
 use millrace_tests::{
+    audit_log,
     broker::{binary, fresh_folder, millrace},
     cluster::{Cluster, Node, eventually},
     cluster_admin::STEADY,
+    cluster_records::Traffic,
     command,
     kernel::{self, Signal},
     pki::Authority,
+    port::free_port,
     registry::{LISTENER, Registry, record_of},
     speed::TIMEOUT,
 };
@@ -450,4 +453,66 @@ fn nodes_that_use_scram_are_upgraded_under_load() {
 #[ignore = "long: builds an earlier release; needs kcat"]
 fn nodes_of_protocol_level_4_are_upgraded_under_load() {
     upgrade_under_load(&Release::V0_2.binary(), "SSL");
+}
+
+/// What a command prints and says, and whether it succeeds.
+fn attempt(node: &Node, line: &str) -> (bool, String) {
+    let line = format!("{line} --bootstrap-server {}", node.address());
+    let output = command::run(&Vec::from_iter(line.split(' ')), "");
+    let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+    (output.status.success(), text)
+}
+
+fn restart_as(node: &mut Node, program: &Path) {
+    assert!(node.stop(Signal::Terminate).success());
+    launch_as(node, program);
+    node.start();
+}
+
+#[test]
+#[ignore = "long: builds 0.7.0"]
+fn the_audit_log_begins_only_after_the_last_node_is_upgraded() {
+    let mut cluster = Cluster::configure(&["127.0.0.1"; 3], 3, &STEADY);
+    cluster.nodes().iter_mut().for_each(|node| launch_as(node, &Release::V0_7.binary()));
+    cluster.start_all();
+    cluster.wait_for_brokers();
+    let traffic = Traffic::start(&cluster, "orders", 3);
+    cluster.node(1).set("millrace.console.changes.enable", "true");
+    cluster.node(1).set("millrace.metrics.listener", &format!("127.0.0.1:{}", free_port()));
+    for id in 1..=2 {
+        restart_as(cluster.node(id), binary());
+        traffic.wait_for_progress();
+    }
+    let waits = "auditing is on: The audit log works once every node runs a release that has it.";
+    eventually(waits, || cluster.node(1).log().contains(waits).then_some(()));
+    assert!(attempt(cluster.node(1), "cluster status").1.contains("level 10;"));
+    assert!(!attempt(cluster.node(1), "topics list").1.contains(audit_log::TOPIC));
+
+    restart_as(cluster.node(3), binary());
+    let began =
+        |it: &[_]| ["AuditOn", "Startup"].map(|name| audit_log::nodes_of(it, name)).concat();
+    eventually("auditing is on", || {
+        attempt(cluster.node(1), "topics list").1.contains(audit_log::TOPIC).then_some(())
+    });
+    audit_log::wait_for(&cluster.bootstrap(), 0, |it| {
+        ["1", "2", "3"].iter().all(|node| began(it).iter().any(|it| it == node))
+    });
+    cluster.wait_for_isr(audit_log::TOPIC, &[1, 2, 3]);
+    assert!(attempt(cluster.node(1), "cluster status").1.contains("level 11\n"));
+    traffic.verify(&mut cluster);
+}
+
+#[test]
+#[ignore = "long: builds 0.7.0"]
+fn a_single_node_goes_back_with_its_audit_log_and_forward_without_it() {
+    let mut cluster = Cluster::configure(&["127.0.0.1"], 1, &[]);
+    let (bootstrap, node) = (cluster.bootstrap(), cluster.node(1));
+    node.unset("controller.quorum.voters");
+    node.start();
+    assert!(attempt(node, audit_log::TURN_ON).0);
+    restart_as(node, &Release::V0_7.binary());
+    audit_log::wait_for(&bootstrap, 0, |it| audit_log::nodes_of(it, "Shutdown") == ["1"]);
+    assert!(attempt(node, &format!("topics delete --topic {}", audit_log::TOPIC)).0);
+    restart_as(node, binary());
+    audit_log::wait_for(&bootstrap, 0, |it| audit_log::nodes_of(it, "Startup") == ["1"]);
 }

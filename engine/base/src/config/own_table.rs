@@ -71,11 +71,23 @@ pub(super) const OWN: &[Definition] = &[
     row("millrace.connections.placement", Rule::OneOf(&["load", "round-robin"]), Some("load"),
         "Which shard gets a new client connection. With `load` it is a less busy one, and among \
          those the one with the fewest connections. With `round-robin` the shards take turns."),
+    row("millrace.console.changes.allow.insecure", Rule::Boolean, Some("false"),
+        "Whether the web console may make changes although other hosts can reach it without a \
+         login or without TLS. Set it in a container whose port is published only to its host, or \
+         behind a proxy that ends TLS."),
+    row("millrace.console.changes.enable", Rule::Boolean, Some("false"),
+        "Whether the web console can change things, such as offsets, topics and ACLs. It acts as \
+         the signed-in user, or as `ANONYMOUS` if no listener authenticates its clients and there \
+         is no authorizer. It also turns the audit log on."),
     row("millrace.console.enable", Rule::OneOf(&["auto", "true", "false"]), Some("auto"),
-        "Whether `millrace.metrics.listener` serves the read-only web console. With `auto` it \
+        "Whether `millrace.metrics.listener` serves the web console. With `auto` it \
          does if it is bound to a loopback address, and only to requests for `localhost` or an IP \
          address. With `true` it always does. With an authorizer, every view needs a login. \
          Without one, some views do if a listener authenticates its clients."),
+    row("millrace.console.listener.name", Rule::Text, None,
+        "The client listener on which the web console logs in as its user to make changes. By \
+         default it is the first that takes the user's login, starting with the inter-broker \
+         listener."),
     row("millrace.console.records.enable", Rule::Boolean, Some("false"),
         "Whether the web console shows and searches records. With an authorizer, a user needs \
          Read on the topic. If no listener authenticates its clients, anyone who can open the \

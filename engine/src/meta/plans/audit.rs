@@ -49,7 +49,7 @@ impl State {
         })?;
         let other = match image.topic(AUDIT_TOPIC) {
             Some(topic) => (!image.is_audit_log(topic)).then(|| AUDIT_TOPIC.to_owned()),
-            None => image.colliding(AUDIT_TOPIC).map(|it| it.to_string()),
+            None => image.colliding(AUDIT_TOPIC).map(ToString::to_string),
         };
         if let Some(other) = other {
             return Err(Refusal::InvalidRequest(format!(

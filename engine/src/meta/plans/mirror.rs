@@ -10,8 +10,7 @@ use crate::{
         MIRROR_FIRST_EPOCH_MAX, OFFSETS, PRODUCER_ID_RANGE,
     },
     meta::{
-        image::audit::AUDIT_TOPIC,
-        image::{Topic, state::State},
+        image::{Topic, audit::AUDIT_TOPIC, state::State},
         records::{
             levels::MIRROR_LEVEL, partition::PartitionState, record::Record,
             replicated::encode_records,

@@ -1,5 +1,6 @@
 //! TLS and SASL on the client, peer and metrics listeners.
 
+mod audit_log;
 mod certificates;
 mod closing;
 mod flood;

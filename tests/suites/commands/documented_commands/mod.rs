@@ -16,9 +16,10 @@ use page::Page;
 
 use crate::cluster::cluster_shapes::sandbox::{self, Sandbox};
 
-const PAGES: [&str; 26] = [
+const PAGES: [&str; 27] = [
     "README.md",
     "bench/README.md",
+    "docs/audit-log.md",
     "docs/cluster.md",
     "docs/durability.md",
     "docs/known-issues.md",
@@ -131,6 +132,12 @@ fn the_quick_start() {
     if millrace_tests::mount::may_mount_with(&["kcat"]) {
         run_page("README.md");
     }
+}
+
+#[test]
+#[ignore = "long: starts a node"]
+fn the_audit_log() {
+    run_page("docs/audit-log.md");
 }
 
 #[test]

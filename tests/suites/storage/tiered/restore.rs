@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use millrace_tests::{
+    audit_log,
     registry::{LISTENER, Registry, record_of},
     transactions::{group_offset, init_producer},
 };
@@ -246,4 +247,29 @@ fn a_restore_brings_the_schemas_back_and_skips_the_ids_that_it_may_lack() {
     json(&restore(&store, &new.bootstrap(), &["--take-over"]));
     assert_eq!(after.get(&format!("/schemas/ids/{id}")), schema);
     assert!(after.register("orders-value", &record_of(&["b"])) > id + 10_000);
+}
+
+#[test]
+fn a_tiered_audit_log_replaces_that_of_the_empty_cluster_and_goes_on() {
+    let store = Directory::new();
+    let start_auditing = || {
+        let broker = start(&store.settings(), &[]);
+        run(&broker.bootstrap(), audit_log::TURN_ON);
+        let events = audit_log::wait_for(&broker.bootstrap(), 0, |it| !it.is_empty());
+        (broker, events[0].clone())
+    };
+    let (mut old, first) = start_auditing();
+    create(old.address(), &[]);
+    let tier = "--add-config remote.storage.enable=true";
+    run(&old.bootstrap(), &format!("configs alter --topic {} {tier}", audit_log::TOPIC));
+    eventually("it has a manifest", || store.objects(audit_log::TOPIC, "manifest").pop());
+    stop_when_uploaded(&mut old);
+
+    let (new, replaced) = start_auditing();
+    let output = restore(&store.settings(), &new.bootstrap(), &[]);
+    assert!(output.status.success(), "{output:?}");
+    run(&new.bootstrap(), audit_log::TURN_OFF);
+    let is_off = |it: &[Value]| !audit_log::nodes_of(it, "AuditOff").is_empty();
+    let events = audit_log::wait_for(&new.bootstrap(), 0, is_off);
+    assert!(events[0] == first && !events.contains(&replaced), "{events:#?}");
 }

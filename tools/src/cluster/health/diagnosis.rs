@@ -173,6 +173,7 @@ impl Diagnosis {
                     disks.set_aside.iter().for_each(|(dir, it)| self.check_set_aside(id, dir, *it));
                     disks.bucket.problems.iter().for_each(|it| self.check_bucket(id, it));
                     disks.limits.iter().for_each(|it| self.check_limit(id, it));
+                    self.check_audit_log(id, disks.audit_delay.as_secs());
                 }
             }
             if node.is_some_and(|it| it.is_drained) {
@@ -211,6 +212,17 @@ impl Diagnosis {
                       it is fast again. If it is meant to be slower, raise \
                       millrace.disk.slow.min.ms on that broker.";
         self.add("log_dir_slow", [id], message, advice);
+    }
+
+    fn check_audit_log(&mut self, id: i32, waited_s: u64) {
+        /// A write to a healthy topic, or its timeout, takes less.
+        const LATE_S: u64 = 3;
+        if waited_s >= LATE_S {
+            let message = format!("Audit events on broker {id} have waited for {waited_s} s.");
+            let advice = "Requests go on, but a restart of this broker or a full queue loses the \
+                          events. Its log says why __millrace_audit takes none. Fix that first.";
+            self.add("audit_log_behind", [id], message, advice);
+        }
     }
 
     fn check_set_aside(&mut self, id: i32, dir: &str, usage: SetAsideUsage) {

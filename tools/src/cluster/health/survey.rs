@@ -38,6 +38,7 @@ pub(crate) struct Disks {
     pub bucket: TierStatus,
     pub stalls: Vec<StalledQueue>,
     pub limits: Vec<LimitUse>,
+    pub audit_delay: std::time::Duration,
 }
 
 /// What the cluster has said at one moment.
@@ -150,9 +151,21 @@ fn disks(admin: &mut Admin, id: i32) -> Result<Disks> {
     let stalls = if_supported(admin.stalled_queues(id)).transpose()?.unwrap_or_default();
     let clocks = if_supported(admin.clock_differences(id)).transpose()?.unwrap_or_default();
     let limits = if_supported(admin.limit_use(id)).transpose()?.unwrap_or_default();
+    let audit_delay = if_supported(admin.audit_delay(id)).transpose()?.unwrap_or_default();
     // They only lead to notes, and hosted services may refuse to show them.
     let settings = admin.describe_configs(&Resource::Broker(id), None).unwrap_or_default();
-    Ok(Disks { clocks, settings, log_dirs, slow_dirs, faults, set_aside, bucket, stalls, limits })
+    Ok(Disks {
+        clocks,
+        settings,
+        log_dirs,
+        slow_dirs,
+        faults,
+        set_aside,
+        bucket,
+        stalls,
+        limits,
+        audit_delay,
+    })
 }
 
 /// A cluster that does not describe its quorum is taken to have a controller.

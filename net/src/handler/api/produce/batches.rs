@@ -8,8 +8,7 @@ use std::collections::VecDeque;
 use millrace_engine::{
     batch::{Codec, TimestampType},
     io::{buf::Chain, runtime::RealEnv},
-    meta::AUDIT_TOPIC,
-    meta::{PartitionState, Topic},
+    meta::{AUDIT_TOPIC, PartitionState, Topic},
     shard::{Claim, ClaimedBatch, ProduceGroup},
     types::{PartitionIndex, TopicPartition},
 };
