@@ -20,7 +20,8 @@ use crate::{
 /// that one wrong entry does not take the other topics offline.
 pub(super) fn create(plan: &Plan) {
     // A member that may lead partitions must not keep their clients waiting for other brokers.
-    let is_new = plan.member.is_some() && plan.image.topics().all(|it| is_internal(&it.name));
+    let is_new = plan.member.is_some()
+        && plan.image.topics().all(|it| is_internal(&it.name) || plan.image.is_audit_log(it));
     let retry_until = is_new.then(|| Instant::now() + NEW_BROKERS_WAIT);
     for entry in plan.config.startup_topics() {
         let created = match parse(&entry) {
