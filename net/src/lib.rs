@@ -16,6 +16,10 @@ mod counting;
 #[doc(hidden)]
 pub mod handler;
 #[doc(hidden)]
+pub mod health;
+#[doc(hidden)]
+pub mod layout;
+#[doc(hidden)]
 pub mod limits;
 #[doc(hidden)]
 pub mod metrics_page;

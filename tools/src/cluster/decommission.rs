@@ -5,10 +5,9 @@ use millrace_engine::config::{DECOMMISSIONED_BROKERS, DRAINED_BROKERS, REMOVED_V
 use millrace_net::client::admin::{Admin, Quorum};
 
 use super::{
-    layout::{Layout, set_listed, sizes_on, some_names},
+    layout::{Layout, is_reachable, set_listed, sizes_on, some_names},
     moves::{Moving, Plan},
     planner::Planner,
-    quorum::is_reachable,
     rooms::Rooms,
     shard_map::ShardMap,
 };

@@ -79,7 +79,7 @@ impl Drain {
             left == 0
         });
         bar.finish_and_clear();
-        layout
+        Ok(layout?)
     }
 
     fn print(&self, moved: usize, stay: &[&Partition], text: &str) -> Outcome {

@@ -1,7 +1,7 @@
 //! `millrace cluster`: describes a cluster, and moves partitions, leaders and votes between its
 //! nodes.
 //!
-//! `layout` reads the cluster, `shard_map` its shards and `disks` its log directories. The planners
+//! `millrace_net::layout` reads the cluster and its disks, and `shard_map` its shards. The planners
 //! decide where replicas go, within the free space that `rooms` counts. `moves`, `disk_moves`,
 //! `paused_copies` and `throttle` carry a plan out. The other modules are the subcommands.
 
@@ -10,13 +10,10 @@ mod by_load;
 mod byte_planner;
 mod decommission;
 mod disk_moves;
-mod disk_planner;
-mod disks;
 mod drain;
 mod features;
 mod finalize_upgrade;
 mod health;
-mod layout;
 mod load;
 mod load_planner;
 mod log_dirs;
@@ -33,9 +30,12 @@ mod shard_map;
 mod status;
 mod throttle;
 
-pub(crate) use self::layout::counted;
 use clap::{Args, Subcommand};
-use millrace_net::client::cluster::Broker;
+pub(crate) use millrace_net::layout::counted;
+use millrace_net::{
+    client::cluster::Broker,
+    layout::{self, disk_planner, disks},
+};
 
 use crate::{
     bootstrap::Administration, failure::Outcome, json::Json, output::Output, table::Table,

@@ -190,7 +190,7 @@ impl Moving {
             return outcome;
         }
         // A throttle that stayed would keep followers from catching up later.
-        let cleared = Layout::read(admin).and_then(|now| {
+        let cleared = Layout::read(admin).map_err(Failure::from).and_then(|now| {
             if !now.moving.is_empty() {
                 return Err(Failure::line("other reassignments are in progress"));
             }

@@ -13,9 +13,6 @@ use crate::{
     table::Table,
 };
 
-/// A node that has been silent for longer than this counts as down.
-const SILENCE_MAX_MS: i64 = 2_000;
-
 /// The id of a directory that has none.
 const NO_DIRECTORY: [u8; 16] = [0; 16];
 
@@ -64,14 +61,6 @@ impl Quorum {
         let (config, security) = self.administration.config_at(controllers)?;
         Ok(Admin::describe_quorum_at_controllers(config, &security, report_retry)?)
     }
-}
-
-/// Whether the node that has described `quorum` has heard from `node` a moment ago.
-pub(super) fn is_reachable(quorum: &Found, node: &QuorumNode) -> bool {
-    // The times are by the clock of that node, which has just heard at least itself.
-    let members = quorum.voters.iter().chain(&quorum.observers);
-    let latest_ms = members.filter_map(|it| it.last_fetch_ms).max().unwrap_or_else(now_ms);
-    node.last_fetch_ms >= Some(latest_ms - SILENCE_MAX_MS)
 }
 
 fn leader(quorum: &Found) -> Option<&QuorumNode> {

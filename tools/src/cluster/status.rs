@@ -10,9 +10,8 @@ use millrace_net::client::{
 
 use super::{
     Query,
-    layout::{Layout, Sizes, counted, list, name},
+    layout::{Layout, Sizes, counted, is_reachable, list, name},
     moves::progress,
-    quorum::is_reachable,
 };
 use crate::{failure::Outcome, gaps::Gaps, json::Json, output::Output, table::Table};
 

@@ -1,19 +1,12 @@
 //! `millrace cluster health`: whether a cluster is healthy, and if not, why and what to do.
 
-mod diagnosis;
-mod differences;
-mod logs;
-mod skew;
-mod survey;
-
 use std::{
     thread,
     time::{Duration, Instant},
 };
 
 use clap::Args;
-use diagnosis::{Diagnosis, Problem};
-use survey::{Survey, Surveyor};
+use millrace_net::health::{Diagnosis, Problem, Survey, Surveyor};
 
 use super::layout::{counted, name};
 use crate::{
@@ -83,11 +76,7 @@ impl Health {
     fn check(&self, surveyor: &Surveyor) -> Outcome<(Option<Survey>, Diagnosis)> {
         let (start, mut reported) = (Instant::now(), Vec::new());
         loop {
-            let (diagnosis, survey) = match surveyor.survey() {
-                Ok(survey) => (Diagnosis::of(&survey), Some(survey)),
-                Err(error) if error.is_retriable() => (Diagnosis::of_unreachable(&error), None),
-                Err(error) => return Err(error.into()),
-            };
+            let (survey, diagnosis) = Diagnosis::make(surveyor)?;
             let left = self.wait.unwrap_or_default().saturating_sub(start.elapsed());
             if diagnosis.problems().is_empty() || left.is_zero() {
                 return Ok((survey, diagnosis));

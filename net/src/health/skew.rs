@@ -1,8 +1,9 @@
 //! Finds a disk that fills while the other disks of its broker have room.
 
-use millrace_net::client::admin::LogDir;
-
-use crate::cluster::disk_planner::{self, DiskMeasure};
+use crate::{
+    client::admin::LogDir,
+    layout::disk_planner::{self, DiskMeasure},
+};
 
 /// A disk is named from this use on, in percent, if another one has used so much less.
 const FILLING_PERCENT: i128 = 60;
@@ -14,7 +15,7 @@ fn used_percent(dir: &LogDir) -> Option<i128> {
 }
 
 /// A note for each such disk that a move would relieve.
-pub(crate) fn notes(broker: i32, dirs: &[LogDir]) -> Vec<String> {
+pub(super) fn notes(broker: i32, dirs: &[LogDir]) -> Vec<String> {
     let used = || dirs.iter().filter_map(|it| Some((used_percent(it)?, &it.path)));
     let Some((least, emptiest)) = used().min() else { return Vec::new() };
     let filling: Vec<_> =

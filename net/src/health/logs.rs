@@ -8,10 +8,10 @@ use super::{
     diagnosis::{Problem, named},
     survey::Survey,
 };
-use crate::cluster::layout::{Partition, counted, some_names};
+use crate::layout::{Partition, counted, some_names};
 
 /// One problem for each kind of fault.
-pub(crate) fn problems(survey: &Survey) -> impl Iterator<Item = Problem> {
+pub(super) fn problems(survey: &Survey) -> impl Iterator<Item = Problem> {
     let mut found = BTreeMap::<_, (BTreeSet<i32>, BTreeSet<Partition>)>::new();
     for (id, disks) in &survey.brokers {
         for (topic, index, fault) in disks.iter().flat_map(|it| &it.faults) {

@@ -3,19 +3,21 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use millrace_engine::{io::Space, limits::PREALLOCATE_STEP_MIN_BYTES};
-use millrace_net::client::admin::{Admin, LogDir};
 
-use crate::failure::Outcome;
+use crate::client::{
+    admin::{Admin, LogDir},
+    error::Result,
+};
 
 /// The log directories of a broker. With per-core listeners, each of its IDs has a part of them.
-pub(crate) struct Disks {
+pub struct Disks {
     pub dirs: Vec<LogDir>,
     /// The broker ID that has named each replica.
     pub listed_as: BTreeMap<(Arc<str>, i32), i32>,
 }
 
 impl Disks {
-    pub(crate) fn read(admin: &mut Admin, ids: &[i32]) -> Outcome<Self> {
+    pub fn read(admin: &mut Admin, ids: &[i32]) -> Result<Self> {
         let (mut dirs, mut listed_as) = (Vec::<LogDir>::new(), BTreeMap::new());
         for id in ids {
             for mut dir in admin.log_dirs(*id)? {
@@ -35,13 +37,13 @@ impl Disks {
     }
 
     /// Whether a replica is moving between them.
-    pub(crate) fn has_copies(&self) -> bool {
+    pub fn has_copies(&self) -> bool {
         self.dirs.iter().flat_map(|it| &it.logs).any(|it| it.is_future)
     }
 }
 
 /// `None` if the broker does not report it.
-pub(crate) fn space_of(dir: &LogDir) -> Option<Space> {
+pub fn space_of(dir: &LogDir) -> Option<Space> {
     let bytes = |reported: Option<i64>| u64::try_from(reported?).ok();
     Some(Space { total_bytes: bytes(dir.total_bytes)?, usable_bytes: bytes(dir.usable_bytes)? })
 }
@@ -49,7 +51,7 @@ pub(crate) fn space_of(dir: &LogDir) -> Option<Space> {
 /// The bytes that a plan may bring to a disk. Of what the broker allows copies to use, they leave a
 /// tenth of the disk free, and a fuller disk takes only a small share. Both leave twice as much as
 /// the broker demands, because partitions grow during their copy.
-pub(crate) fn room_bytes(dir: &LogDir) -> u64 {
+pub fn room_bytes(dir: &LogDir) -> u64 {
     match space_of(dir) {
         _ if dir.failure.is_some() || dir.is_cordoned => 0,
         Some(space) => {
@@ -61,6 +63,6 @@ pub(crate) fn room_bytes(dir: &LogDir) -> u64 {
 }
 
 /// The room that a replica with `bytes` needs. An empty one needs some for its first record.
-pub(crate) fn needed_bytes(bytes: u64) -> u64 {
+pub fn needed_bytes(bytes: u64) -> u64 {
     bytes.saturating_add(PREALLOCATE_STEP_MIN_BYTES)
 }

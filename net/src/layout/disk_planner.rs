@@ -9,12 +9,12 @@ use std::{
 };
 
 use millrace_engine::types::lean::LeanSort;
-use millrace_net::client::admin::LogDir;
 
 use super::{
+    Partition, Weights,
     disks::{needed_bytes, room_bytes},
-    layout::{Partition, Weights},
 };
+use crate::client::admin::LogDir;
 
 /// A move must gain more than this share of the mean, so that growing logs cause no churn.
 const TOLERANCE: f64 = 0.1;
@@ -24,7 +24,7 @@ const BUSY_RATE: f64 = 1e6;
 
 /// What is evened out.
 #[derive(Clone, Copy)]
-pub(crate) enum DiskMeasure<'a> {
+pub enum DiskMeasure<'a> {
     /// The replicas of each topic, and then all.
     Replicas,
     /// The share of its space that each disk has used.
@@ -35,7 +35,7 @@ pub(crate) enum DiskMeasure<'a> {
 
 /// One replica that changes its log directory.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct DiskMove {
+pub struct DiskMove {
     pub id: Partition,
     pub from: String,
     pub to: String,
@@ -64,7 +64,7 @@ struct Replica<'a> {
 
 /// The moves of the replicas that `is_movable` accepts. Failed directories take no part, and a
 /// replica that is being moved counts at its destination.
-pub(crate) fn plan(
+pub fn plan(
     dirs: &[LogDir],
     measure: DiskMeasure<'_>,
     is_movable: impl Fn(&Partition) -> bool,
@@ -93,7 +93,7 @@ pub(crate) fn plan(
 }
 
 /// Whether a disk would have no room for one more of the movable replicas, after `moves`.
-pub(crate) fn lacks_room(
+pub fn lacks_room(
     dirs: &[LogDir],
     moves: &[DiskMove],
     is_movable: impl Fn(&Partition) -> bool,
@@ -208,9 +208,9 @@ fn improve<'a>(
 #[cfg(test)]
 mod tests {
     use millrace_engine::io::fake::Random;
-    use millrace_net::client::admin::LogSize;
 
     use super::*;
+    use crate::client::admin::LogSize;
 
     /// The tests give sizes in this unit.
     const GIB: i64 = 1 << 30;

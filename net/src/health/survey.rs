@@ -2,7 +2,8 @@
 //! the nodes are asked in parallel and each over its own connection.
 
 use std::{
-    collections::{BTreeMap, BTreeSet},
+    collections::{BTreeMap, HashMap},
+    io,
     sync::{Arc, mpsc},
     thread,
 };
@@ -10,24 +11,23 @@ use std::{
 use millrace_engine::types::{
     LimitUse, LogFault, SetAsideUsage, StalledQueue, TierStatus, lean::LeanCollect,
 };
-use millrace_net::client::{
-    admin::{Admin, ConfigEntry, LeaderlessPartitions, LogDir, Quorum, Resource},
-    config::ClientConfig,
-    error::{ClientError, Kind, Result},
-    links::bootstrap,
-    security::ClientSecurity,
-};
 
-use crate::cluster::layout::Layout;
+use crate::{
+    client::{
+        admin::{Admin, ConfigEntry, LeaderlessPartitions, LogDir, Quorum, Resource},
+        config::ClientConfig,
+        error::{ClientError, Kind, Result},
+        links::{Links, bootstrap},
+        security::ClientSecurity,
+    },
+    layout::Layout,
+};
 
 /// The most brokers that are asked at a time.
 const PARALLEL_MAX: usize = 64;
 
-/// The most under-replicated topics whose `min.insync.replicas` is read, with a request for each.
-const TOPICS_READ_MAX: usize = 200;
-
 /// What a broker has said about its log directories, its bucket, its queues and its limits.
-pub(crate) struct Disks {
+pub struct Disks {
     /// The nodes whose clocks differ from its time, and by how many milliseconds.
     pub clocks: Vec<(i32, i64)>,
     pub settings: Vec<ConfigEntry>,
@@ -41,7 +41,7 @@ pub(crate) struct Disks {
 }
 
 /// What the cluster has said at one moment.
-pub(crate) struct Survey {
+pub struct Survey {
     pub layout: Layout,
     /// `None` if the cluster has no such API, as with ZooKeeper.
     pub quorum: Option<Result<Quorum>>,
@@ -56,22 +56,28 @@ pub(crate) struct Survey {
 
 /// Takes surveys of one cluster.
 #[derive(Clone)]
-pub(crate) struct Surveyor {
+pub struct Surveyor {
     config: ClientConfig,
     security: ClientSecurity,
+    routes: HashMap<String, String>,
 }
 
 impl Surveyor {
     /// A node counts as silent if it takes over `timeout_ms` for a response.
-    pub(crate) fn new(mut config: ClientConfig, security: ClientSecurity, timeout_ms: u64) -> Self {
+    pub fn new(mut config: ClientConfig, security: ClientSecurity, timeout_ms: u64) -> Self {
         (config.request_timeout_ms, config.connection_setup_timeout_ms) = (timeout_ms, timeout_ms);
         // Kafka names a random broker for admin requests, so there must be time for a second one.
         config.default_api_timeout_ms = timeout_ms.saturating_mul(2);
-        Self { config, security }
+        Self { config, security, routes: HashMap::new() }
+    }
+
+    /// See [`Links::with_routes`].
+    pub(crate) fn with_routes(self, routes: HashMap<String, String>) -> Self {
+        Self { routes, ..self }
     }
 
     /// Fails if no broker describes the cluster, or if a login or a permission is missing.
-    pub(crate) fn survey(&self) -> Result<Survey> {
+    pub(super) fn survey(&self) -> Result<Survey> {
         let mut admin = self.connect_to_any()?;
         let (cluster, mut gaps) = (admin.describe_cluster()?, Vec::new());
         let fenced = if_supported(admin.fenced_brokers()).transpose()?.unwrap_or_default();
@@ -98,7 +104,8 @@ impl Surveyor {
     fn connect(&self, address: String) -> Result<Admin> {
         let mut config = self.config.clone();
         config.bootstrap_servers = address;
-        Admin::connect_secured(config, &self.security)
+        let links = Links::secured(config, &self.security);
+        Admin::connect_through(links.with_routes(self.routes.clone()))
     }
 
     /// Takes the bootstrap server that responds first. The other attempts end at their timeouts.
@@ -108,7 +115,8 @@ impl Surveyor {
             let (sender, attempts) = mpsc::sync_channel(addresses.len());
             for address in addresses {
                 let (this, sender, address) = (self.clone(), sender.clone(), (*address).to_owned());
-                thread::spawn(move || drop(sender.send(this.connect(address))));
+                let attempt = move || drop(sender.send(this.connect(address)));
+                thread::Builder::new().spawn(attempt).map_err(|error| no_thread(&error))?;
             }
             drop(sender);
             for attempt in attempts {
@@ -126,19 +134,25 @@ impl Surveyor {
         let online: Vec<_> = layout.nodes.iter().filter(|(_, node)| node.is_online).collect();
         let mut brokers = BTreeMap::new();
         for some in online.chunks(PARALLEL_MAX) {
-            let responses: Vec<_> = thread::scope(|scope| {
+            let responses = thread::scope(|scope| -> Result<Vec<_>> {
                 let threads = some.iter().map(|&(id, node)| {
-                    scope.spawn(move || disks(&mut self.connect(node.broker.address())?, *id))
+                    let ask = move || disks(&mut self.connect(node.broker.address())?, *id);
+                    thread::Builder::new().spawn_scoped(scope, ask).map_err(|it| no_thread(&it))
                 });
-                let threads: Vec<_> = threads.collect();
-                threads.into_iter().map(|it| it.join().expect("a client does not panic")).collect()
-            });
+                let threads = threads.collect::<Result<Vec<_>>>()?.into_iter();
+                Ok(threads.map(|it| it.join().expect("a client does not panic")).collect())
+            })?;
             for ((id, _), response) in some.iter().zip(responses) {
                 brokers.insert(**id, unless_denied(response)?);
             }
         }
         Ok(brokers)
     }
+}
+
+/// A broker takes surveys too, and must not panic at its limit of threads.
+fn no_thread(error: &io::Error) -> ClientError {
+    ClientError::invalid(format!("cannot start a thread: {error}"))
 }
 
 fn disks(admin: &mut Admin, id: i32) -> Result<Disks> {
@@ -156,7 +170,7 @@ fn disks(admin: &mut Admin, id: i32) -> Result<Disks> {
 }
 
 /// A cluster that does not describe its quorum is taken to have a controller.
-pub(crate) fn has_controller(quorum: Option<&Result<Quorum>>) -> bool {
+pub(super) fn has_controller(quorum: Option<&Result<Quorum>>) -> bool {
     quorum.is_none_or(|it| it.as_ref().is_ok_and(|it| it.leader_id >= 0))
 }
 
@@ -175,14 +189,14 @@ fn unless_denied<T>(response: Result<T>) -> Result<Result<T>> {
     }
 }
 
-/// This only tells how bad a problem is, so it ends at the first error.
+/// This only tells how bad a problem is, so errors are ignored.
 fn in_sync_min(admin: &mut Admin, layout: &Layout) -> BTreeMap<Arc<str>, usize> {
     let short = layout.partitions.iter().filter(|(_, it)| it.isr.len() < it.replicas.len());
-    let topics: BTreeSet<_> = short.map(|(id, _)| &id.0).collect();
-    let read = |topic: &Arc<str>| {
-        let (resource, names) = (Resource::Topic(topic.to_string()), ["min.insync.replicas"]);
-        let entries = admin.describe_configs(&resource, Some(&names)).ok()?;
-        Some((topic.clone(), entries.first()?.value.as_ref()?.parse().ok()?))
+    let mut topics: Vec<_> = short.map(|(id, _)| &*id.0).collect();
+    topics.dedup();
+    let found = admin.topic_configs(&topics, Some(&["min.insync.replicas"]), None);
+    let read = |(topic, entries): (String, Result<Vec<ConfigEntry>>)| {
+        Some((topic.into(), entries.ok()?.first()?.value.as_ref()?.parse().ok()?))
     };
-    topics.into_iter().take(TOPICS_READ_MAX).map_while(read).collect_map()
+    found.unwrap_or_default().into_iter().filter_map(read).collect_map()
 }

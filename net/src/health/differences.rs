@@ -3,10 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use millrace_engine::config::{Synonym, TOPIC_DEFINITIONS};
-use millrace_net::client::admin::ConfigEntry;
 
 use super::survey::Survey;
-use crate::cluster::layout::{counted, list};
+use crate::{
+    client::admin::ConfigEntry,
+    layout::{counted, list},
+};
 
 /// The settings that shape new topics or expire data, and that no topic setting overrides.
 const OTHER_DEFAULTS: [&[Synonym]; 6] = [
@@ -19,7 +21,7 @@ const OTHER_DEFAULTS: [&[Synonym]; 6] = [
 ];
 
 /// A message for each node whose clock differs from the time that a broker uses.
-pub(crate) fn clocks(survey: &Survey) -> BTreeMap<i32, String> {
+pub(super) fn clocks(survey: &Survey) -> BTreeMap<i32, String> {
     let mut messages = BTreeMap::new();
     for (broker, response) in &survey.brokers {
         for &(node, ahead_ms) in response.iter().flat_map(|it| &it.clocks) {
@@ -47,7 +49,7 @@ fn rounded(ms: u64) -> String {
 
 /// A note for each default that differs. It is no problem, because a rolling restart that changes
 /// a default must be able to wait for a healthy cluster.
-pub(crate) fn defaults(survey: &Survey) -> Vec<String> {
+pub(super) fn defaults(survey: &Survey) -> Vec<String> {
     let note = |synonyms: &[Synonym]| {
         let mut brokers = BTreeMap::<String, BTreeSet<i32>>::new();
         for (id, response) in &survey.brokers {

@@ -1,5 +1,10 @@
 //! The brokers and partitions of a cluster at one moment. A node with per-core listeners counts as
 //! one broker here, because its replicas belong to the node.
+//!
+//! It is read as a client, so `millrace cluster` and a broker's console see the same.
+
+pub mod disk_planner;
+pub mod disks;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -13,30 +18,35 @@ use millrace_engine::{
     limits::NODE_ID_STEP,
     types::{TopicId, lean::LeanCollect},
 };
-use millrace_net::client::{
-    admin::{Admin, AlterOp, ClusterDescription, ConfigEntry, LogDir, Reassignments, Resource},
+
+use self::disks::Disks;
+use crate::client::{
+    admin::{
+        Admin, AlterOp, ClusterDescription, ConfigEntry, LogDir, Quorum, QuorumNode, Reassignments,
+        Resource,
+    },
     cluster::{Broker, Cluster, PartitionInfo},
-    error::ClientError,
+    error::{ClientError, Kind, Result},
 };
 
-use super::disks::Disks;
-use crate::failure::{Failure, Outcome};
-
 /// How often a command that waits reads the cluster again.
-pub(crate) const POLL: Duration = Duration::from_millis(200);
+pub const POLL: Duration = Duration::from_millis(200);
 
 /// The most topics without metadata that are asked for by name.
 const HIDDEN_READ_MAX: usize = 200;
 
+/// A node that has been silent for longer than this counts as down.
+const SILENCE_MAX_MS: i64 = 2_000;
+
 /// A topic and the index of a partition.
-pub(crate) type Partition = (Arc<str>, i32);
+pub type Partition = (Arc<str>, i32);
 
 /// The replicas of each partition, the preferred leader first.
-pub(crate) type Assignment = BTreeMap<Partition, Vec<i32>>;
+pub type Assignment = BTreeMap<Partition, Vec<i32>>;
 
 /// A registered broker.
 #[derive(Clone, Debug)]
-pub(crate) struct Node {
+pub struct Node {
     pub broker: Broker,
     pub is_online: bool,
     pub is_drained: bool,
@@ -47,7 +57,7 @@ pub(crate) struct Node {
 
 /// See the module.
 #[derive(Debug)]
-pub(crate) struct Layout {
+pub struct Layout {
     pub cluster_id: String,
     pub nodes: BTreeMap<i32, Node>,
     pub partitions: BTreeMap<Partition, PartitionInfo>,
@@ -57,14 +67,14 @@ pub(crate) struct Layout {
 
 impl Layout {
     /// Fails unless the partitions of all listed topics are known.
-    pub(crate) fn read(admin: &mut Admin) -> Outcome<Self> {
+    pub fn read(admin: &mut Admin) -> Result<Self> {
         let layout = Self::read_brokers(admin)?;
         let (metadata, moving) = admin.placement()?;
         Ok(layout.with_partitions(moving, metadata))
     }
 
     /// The brokers, without partitions.
-    pub(crate) fn read_brokers(admin: &mut Admin) -> Outcome<Self> {
+    pub fn read_brokers(admin: &mut Admin) -> Result<Self> {
         let (cluster, fenced) = (admin.describe_cluster()?, admin.fenced_brokers()?);
         let settings = admin.describe_configs(&Resource::AllBrokers, None)?;
         Ok(Self::new(cluster, fenced, &settings))
@@ -99,7 +109,7 @@ impl Layout {
         Self { cluster_id: cluster.cluster_id, nodes, partitions, topic_ids, moving }
     }
 
-    pub(crate) fn with_partitions(mut self, moving: Reassignments, metadata: Cluster) -> Self {
+    pub fn with_partitions(mut self, moving: Reassignments, metadata: Cluster) -> Self {
         for (partition, mut it) in moving {
             for ids in [&mut it.replicas, &mut it.adding, &mut it.removing] {
                 *ids = self.nodes_of(ids);
@@ -124,11 +134,11 @@ impl Layout {
     }
 
     /// Reads the cluster until `holds` accepts it. After `limit`, the error says `what` is missing.
-    pub(crate) fn wait_until(
+    pub fn wait_until(
         admin: &mut Admin,
         (limit, what): (Duration, &str),
         holds: impl Fn(&Self) -> bool,
-    ) -> Outcome<Self> {
+    ) -> Result<Self> {
         let start = Instant::now();
         loop {
             let layout = Self::read(admin)?;
@@ -136,7 +146,10 @@ impl Layout {
                 return Ok(layout);
             }
             if start.elapsed() > limit {
-                return Err(Failure::line(format!("timed out waiting until {what}")));
+                return Err(ClientError::new(
+                    Kind::TimedOut,
+                    format!("timed out waiting until {what}"),
+                ));
             }
             thread::sleep(POLL);
         }
@@ -148,30 +161,30 @@ impl Layout {
     }
 
     /// The nodes that clients know by these broker IDs.
-    pub(crate) fn nodes_of(&self, ids: &[i32]) -> Vec<i32> {
+    pub fn nodes_of(&self, ids: &[i32]) -> Vec<i32> {
         ids.iter().map(|id| self.node_of(*id)).collect()
     }
 
     /// The broker that an operator has named.
-    pub(crate) fn node(&self, id: i32) -> Outcome<&Node> {
+    pub fn node(&self, id: i32) -> Result<&Node> {
         self.nodes.get(&id).ok_or_else(|| {
             let known = list(self.nodes.keys());
-            Failure::line(format!("broker {id} does not exist; the broker IDs are {known}"))
+            ClientError::invalid(format!("broker {id} does not exist; the broker IDs are {known}"))
         })
     }
 
-    pub(crate) fn is_online(&self, id: i32) -> bool {
+    pub fn is_online(&self, id: i32) -> bool {
         self.nodes.get(&id).is_some_and(|node| node.is_online)
     }
 
     /// The racks of the brokers that can take new replicas.
-    pub(crate) fn usable(&self) -> BTreeMap<i32, Option<String>> {
+    pub fn usable(&self) -> BTreeMap<i32, Option<String>> {
         let usable = self.nodes.iter().filter(|(_, it)| it.is_online && !it.is_decommissioned);
         usable.map(|(id, node)| (*id, node.broker.rack.clone())).collect_map()
     }
 
     /// The replicas that each partition has once its reassignment, if any, has ended.
-    pub(crate) fn assignment(&self) -> Assignment {
+    pub fn assignment(&self) -> Assignment {
         let of = |(partition, info): (&Partition, &PartitionInfo)| {
             let mut replicas = info.replicas.clone();
             if let Some(moving) = self.moving.get(partition) {
@@ -183,10 +196,10 @@ impl Layout {
     }
 
     /// Fails for a topic that the cluster does not have.
-    pub(crate) fn check_topics(&self, topics: &[String]) -> Outcome {
+    pub fn check_topics(&self, topics: &[String]) -> Result<()> {
         let known: BTreeSet<&str> = self.partitions.keys().map(|(topic, _)| &**topic).collect();
         match topics.iter().find(|topic| !known.contains(topic.as_str())) {
-            Some(topic) => Err(Failure::line(format!("topic {topic} does not exist"))),
+            Some(topic) => Err(ClientError::invalid(format!("topic {topic} does not exist"))),
             None => Ok(()),
         }
     }
@@ -209,32 +222,32 @@ impl Layout {
     }
 
     /// Fails if a plan for all topics would leave out one on `disks`.
-    pub(crate) fn check_visible(&self, admin: &mut Admin, disks: &BTreeMap<i32, Disks>) -> Outcome {
+    pub fn check_visible(&self, admin: &mut Admin, disks: &BTreeMap<i32, Disks>) -> Result<()> {
         let hidden = self.hidden_topic(admin, disks.values().flat_map(|it| &it.dirs));
         let advice = "its replicas would not move, so give this user Describe on all topics";
-        hidden.map_or(Ok(()), |error| Err(Failure::line(format!("{error}; {advice}"))))
+        hidden.map_or(Ok(()), |error| Err(ClientError::invalid(format!("{error}; {advice}"))))
     }
 
     /// The log directories of the online brokers.
-    pub(crate) fn disks(&self, admin: &mut Admin) -> Outcome<BTreeMap<i32, Disks>> {
+    pub fn disks(&self, admin: &mut Admin) -> Result<BTreeMap<i32, Disks>> {
         let online = self.nodes.iter().filter(|(_, node)| node.is_online);
         online.map(|(id, node)| Ok((*id, Disks::read(admin, &node.listed_as)?))).collect()
     }
 
     /// The bytes of each replica on the online brokers.
-    pub(crate) fn sizes(&self, admin: &mut Admin) -> Outcome<Sizes> {
+    pub fn sizes(&self, admin: &mut Admin) -> Result<Sizes> {
         Ok(sizes_on(&self.disks(admin)?))
     }
 }
 
 /// Bytes by partition and broker.
-pub(crate) type Sizes = BTreeMap<(Partition, i32), u64>;
+pub type Sizes = BTreeMap<(Partition, i32), u64>;
 
 /// The bytes of one replica of each partition.
-pub(crate) type Weights = BTreeMap<Partition, u64>;
+pub type Weights = BTreeMap<Partition, u64>;
 
 /// The bytes of each replica on these disks.
-pub(crate) fn sizes_on(disks: &BTreeMap<i32, Disks>) -> Sizes {
+pub fn sizes_on(disks: &BTreeMap<i32, Disks>) -> Sizes {
     let mut sizes = Sizes::new();
     for (id, disks) in disks {
         let logs = disks.dirs.iter().flat_map(|dir| &dir.logs).filter(|log| !log.is_future);
@@ -246,7 +259,7 @@ pub(crate) fn sizes_on(disks: &BTreeMap<i32, Disks>) -> Sizes {
 }
 
 /// A replica that is catching up grows to the size of the largest one.
-pub(crate) fn weights(sizes: &Sizes) -> Weights {
+pub fn weights(sizes: &Sizes) -> Weights {
     let mut weights = Weights::new();
     for ((id, _), bytes) in sizes {
         let weight = weights.entry(id.clone()).or_default();
@@ -256,23 +269,31 @@ pub(crate) fn weights(sizes: &Sizes) -> Weights {
 }
 
 /// Adds a broker to one of the cluster's lists of node IDs, or removes it.
-pub(crate) fn set_listed(admin: &mut Admin, setting: &str, id: i32, is_listed: bool) -> Outcome {
+pub fn set_listed(admin: &mut Admin, setting: &str, id: i32, is_listed: bool) -> Result<()> {
     let change = if is_listed { AlterOp::Append } else { AlterOp::Subtract };
-    Ok(admin.alter_configs(&Resource::AllBrokers, &[change(setting.into(), id.to_string())])?)
+    admin.alter_configs(&Resource::AllBrokers, &[change(setting.into(), id.to_string())])
+}
+
+/// Whether the node that has described `quorum` has heard from `node` a moment ago.
+pub fn is_reachable(quorum: &Quorum, node: &QuorumNode) -> bool {
+    // The times are by the clock of that node, which has just heard at least itself.
+    let members = quorum.voters.iter().chain(&quorum.observers);
+    let latest_ms = members.filter_map(|it| it.last_fetch_ms).max();
+    latest_ms.is_some_and(|latest_ms| node.last_fetch_ms >= Some(latest_ms - SILENCE_MAX_MS))
 }
 
 /// Comma-separated, as Kafka's tools print lists.
-pub(crate) fn list<T: ToString>(items: impl IntoIterator<Item = T>) -> String {
+pub fn list<T: ToString>(items: impl IntoIterator<Item = T>) -> String {
     items.into_iter().map(|item| item.to_string()).collect::<Vec<_>>().join(",")
 }
 
 /// `orders-0`.
-pub(crate) fn name((topic, index): &Partition) -> String {
+pub fn name((topic, index): &Partition) -> String {
     format!("{topic}-{index}")
 }
 
 /// The first few partitions for a message, and how many more there are.
-pub(crate) fn some_names(partitions: &[&Partition]) -> String {
+pub fn some_names(partitions: &[&Partition]) -> String {
     let shown = partitions.iter().take(3).map(|it| name(it)).collect::<Vec<_>>().join(", ");
     match partitions.len().saturating_sub(3) {
         0 => shown,
@@ -281,6 +302,6 @@ pub(crate) fn some_names(partitions: &[&Partition]) -> String {
 }
 
 /// `1 partition` or `2 partitions`.
-pub(crate) fn counted(count: usize, noun: &str) -> String {
+pub fn counted(count: usize, noun: &str) -> String {
     format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
 }

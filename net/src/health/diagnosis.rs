@@ -2,20 +2,18 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use indicatif::HumanBytes;
 use millrace_engine::types::{ElectionWait, LimitUse, SetAsideUsage, TierProblem};
-use millrace_net::client::{
-    admin::{LogDir, Quorum},
-    error::ClientError,
-};
 
 use super::{
     differences,
-    survey::{Survey, has_controller},
+    survey::{Survey, Surveyor, has_controller},
 };
-use crate::cluster::{
-    layout::{Partition, counted, list, some_names},
-    quorum::is_reachable,
+use crate::{
+    client::{
+        admin::{LogDir, Quorum},
+        error::{ClientError, Result},
+    },
+    layout::{Partition, counted, is_reachable, list, some_names},
 };
 
 /// A disk with less free space than its size divided by this gets a note.
@@ -30,7 +28,7 @@ const RESTORE_VOTERS: &str = "Start the controllers that are down, and check the
 
 /// Something that makes the cluster unhealthy.
 #[derive(Debug)]
-pub(crate) struct Problem {
+pub struct Problem {
     /// A name for programs, which does not change.
     pub kind: &'static str,
     pub message: String,
@@ -42,13 +40,26 @@ pub(crate) struct Problem {
 
 /// The problems, causes first, and what is worth knowing but no problem.
 #[derive(Debug, Default)]
-pub(crate) struct Diagnosis {
+pub struct Diagnosis {
     problems: Vec<Problem>,
     notes: Vec<String>,
 }
 
 impl Diagnosis {
-    pub(crate) fn of(survey: &Survey) -> Self {
+    /// Checks a cluster once. There is no survey if no broker has responded. Fails if a login or a
+    /// permission is missing.
+    pub fn make(surveyor: &Surveyor) -> Result<(Option<Survey>, Self)> {
+        match surveyor.survey() {
+            Ok(survey) => {
+                let diagnosis = Self::of(&survey);
+                Ok((Some(survey), diagnosis))
+            }
+            Err(error) if error.is_retriable() => Ok((None, Self::of_unreachable(&error))),
+            Err(error) => Err(error),
+        }
+    }
+
+    fn of(survey: &Survey) -> Self {
         let mut diagnosis = Self::default();
         match &survey.quorum {
             Some(Ok(quorum)) => diagnosis.check_quorum(quorum),
@@ -85,7 +96,7 @@ impl Diagnosis {
         diagnosis
     }
 
-    pub(crate) fn of_unreachable(error: &ClientError) -> Self {
+    fn of_unreachable(error: &ClientError) -> Self {
         let mut diagnosis = Self::default();
         let advice = "Check the address and the network, and that the brokers run. A starting \
                       node responds only once it has a quorum, and logs what it waits for. Pass \
@@ -94,11 +105,11 @@ impl Diagnosis {
         diagnosis
     }
 
-    pub(crate) fn problems(&self) -> &[Problem] {
+    pub fn problems(&self) -> &[Problem] {
         &self.problems
     }
 
-    pub(crate) fn notes(&self) -> &[String] {
+    pub fn notes(&self) -> &[String] {
         &self.notes
     }
 
@@ -190,7 +201,7 @@ impl Diagnosis {
         } else if let Some((free, total)) = dir.usable_bytes.zip(dir.total_bytes)
             && free < total / LOW_SPACE_DIVISOR
         {
-            let [left, size] = [free, total].map(|it| HumanBytes(it.unsigned_abs()));
+            let [left, size] = [free, total].map(|it| binary_size(it.unsigned_abs()));
             let message = format!("{name} has only {left} of {size} free.");
             if free >= FULL_BYTES {
                 return self.notes.push(message);
@@ -214,7 +225,7 @@ impl Diagnosis {
     }
 
     fn check_set_aside(&mut self, id: i32, dir: &str, usage: SetAsideUsage) {
-        let [size, budget] = [usage.bytes, usage.max_bytes].map(HumanBytes);
+        let [size, budget] = [usage.bytes, usage.max_bytes].map(binary_size);
         let message = format!(
             "Broker {id} has {size} of set-aside records in {dir}, with a budget of {budget}."
         );
@@ -398,17 +409,27 @@ const OF_PARTITIONS: [(&str, &str, &str); 5] = [
     ),
 ];
 
+/// `512 B` or `1.50 GiB`.
+fn binary_size(bytes: u64) -> String {
+    let mut units = [(50, "PiB"), (40, "TiB"), (30, "GiB"), (20, "MiB"), (10, "KiB")].into_iter();
+    match units.find(|(bits, _)| bytes >> bits > 0) {
+        Some((bits, unit)) => format!("{:.2} {unit}", bytes as f64 / (1_u64 << bits) as f64),
+        None => format!("{bytes} B"),
+    }
+}
+
 /// `broker 1` or `brokers 1,2`.
-pub(crate) fn named(noun: &str, ids: &BTreeSet<i32>) -> String {
+pub(super) fn named(noun: &str, ids: &BTreeSet<i32>) -> String {
     format!("{noun}{} {}", if ids.len() == 1 { "" } else { "s" }, list(ids))
 }
 
 #[cfg(test)]
 mod tests {
-    use millrace_net::client::{admin::Reassignment, cluster::PartitionInfo};
-
     use super::*;
-    use crate::cluster::layout::Layout;
+    use crate::{
+        client::{admin::Reassignment, cluster::PartitionInfo},
+        layout::Layout,
+    };
 
     #[test]
     fn a_disk_is_a_problem_if_it_has_failed_or_is_nearly_full() {
