@@ -431,6 +431,9 @@ pub(crate) const CONSOLE_SAMPLE_INTERVAL: Duration = Duration::from_millis(1_500
 /// The same for each replica, which bounds the CPU time of sampling a large cluster.
 pub(crate) const CONSOLE_SAMPLE_PAUSE_PER_REPLICA: Duration = Duration::from_micros(200);
 
+/// The console checks an unchanged cluster's health once in the time of so many samples.
+pub(crate) const CONSOLE_CHECK_SAMPLES: u32 = 3;
+
 /// The memory of a shard's client connections that have not authenticated yet, in bytes.
 pub(crate) const UNAUTHENTICATED_BYTES_PER_SHARD: usize = 32 << 20;
 

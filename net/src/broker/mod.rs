@@ -386,6 +386,7 @@ impl Running {
         }
         let ready = wait_ready(reports, options.shards)?;
         if self.metrics.is_some() {
+            self.monitor.share_traffic(plan.loads.clone());
             let watching = self.monitor.watch_shards(ready.metrics, &plan.offline, &self.addresses);
             watching.map_err(|error| Error::from_io("starting the lag thread", &error))?;
         }

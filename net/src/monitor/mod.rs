@@ -51,7 +51,7 @@ use self::{
 };
 use crate::{
     admin::{Reply, Request, Response, Site, Status},
-    recorder::ShardFeed,
+    recorder::{LoadBoard, ShardFeed},
     registry::Browser,
     security::{
         NodeSecurity,
@@ -71,6 +71,7 @@ pub(crate) struct Monitor {
     quorum: OnceLock<SharedStatus>,
     offline: OnceLock<OfflinePartitions>,
     lag: OnceLock<LagWatch>,
+    loads: OnceLock<LoadBoard>,
     collector: Mutex<Collector>,
     logins: Mutex<HttpLogins>,
     has_started: AtomicBool,
@@ -96,6 +97,7 @@ impl Monitor {
             quorum: OnceLock::new(),
             offline: OnceLock::new(),
             lag: OnceLock::new(),
+            loads: OnceLock::new(),
             logins: Mutex::new(HttpLogins::new(METRICS_LISTENER)),
             has_started: AtomicBool::new(false),
             is_stopping: AtomicBool::new(false),
@@ -141,6 +143,11 @@ impl Monitor {
         }
         self.console.connect(client);
         Ok(())
+    }
+
+    /// The consoles of all nodes get this node's recent traffic from `loads`.
+    pub(crate) fn share_traffic(&self, loads: LoadBoard) {
+        self.loads.get_or_init(|| loads);
     }
 
     /// The node serves the schema registry.
@@ -255,6 +262,9 @@ impl Site for Monitor {
         let (image, mut collector) = (self.metadata.image(), lock(&self.collector));
         collector.receive(image.as_deref());
         collector.sample(wall_ms());
+        if let Some((loads, point)) = self.loads.get().zip(collector.points().back()) {
+            loads.report_traffic(point.rates.records_in, point.rates.bytes_in);
+        }
     }
 }
 

@@ -3,11 +3,17 @@
 //! It reaches itself at its bound address, because the advertised one may belong to a port mapping
 //! or a load balancer. Its certificate still only has to name the advertised host.
 
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, ToSocketAddrs, UdpSocket};
+use std::{
+    collections::HashMap,
+    net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, ToSocketAddrs, UdpSocket},
+};
 
 use millrace_engine::config::{BrokerConfig, address_text};
 
-use crate::client::{config::ClientConfig, links::Links, security::ClientSecurity};
+use crate::{
+    client::{config::ClientConfig, links::Links, security::ClientSecurity},
+    health::Surveyor,
+};
 
 /// The node's inter-broker listener, and its own login there.
 #[derive(Clone)]
@@ -43,16 +49,31 @@ impl OwnClient {
 
     /// The connections of a client that gives up each call after `timeout_ms`. This may block.
     pub(super) fn links(&self, client_id: &str, timeout_ms: u64) -> Links {
-        let (advertised, ip) = (|port| address_text(&self.advertised_host, port), self.local_ip());
-        let mut config = ClientConfig::new(advertised(self.advertised_port));
-        client_id.clone_into(&mut config.client_id);
+        let mut config = self.config(client_id);
         config.request_timeout_ms = timeout_ms;
         config.connection_setup_timeout_ms = timeout_ms;
         config.default_api_timeout_ms = timeout_ms;
+        Links::secured(config, &self.security).with_routes(self.routes())
+    }
+
+    /// As [`OwnClient::links`], for the checks of the cluster's health.
+    pub(super) fn surveyor(&self, client_id: &str, timeout_ms: u64) -> Surveyor {
+        Surveyor::new(self.config(client_id), self.security.clone(), timeout_ms)
+            .with_routes(self.routes())
+    }
+
+    fn config(&self, client_id: &str) -> ClientConfig {
+        let address = address_text(&self.advertised_host, self.advertised_port);
+        let mut config = ClientConfig::new(address);
+        client_id.clone_into(&mut config.client_id);
+        config
+    }
+
+    fn routes(&self) -> HashMap<String, String> {
+        let (advertised, ip) = (|port| address_text(&self.advertised_host, port), self.local_ip());
         let ports = (self.advertised_port..=u16::MAX).zip(self.bound.port()..=u16::MAX);
         let route = |(outer, inner)| (advertised(outer), SocketAddr::new(ip, inner).to_string());
-        Links::secured(config, &self.security)
-            .with_routes(ports.take(self.ports).map(route).collect())
+        ports.take(self.ports).map(route).collect()
     }
 
     fn local_ip(&self) -> IpAddr {

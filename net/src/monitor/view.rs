@@ -109,6 +109,12 @@ impl View<'_> {
         self.quorum.as_ref().map_or(self.image.map(Image::node_id), |quorum| quorum.leader)
     }
 
+    /// Whether the metadata may have missed changes, because no controller keeps it current.
+    pub(super) fn is_last_known(&self) -> bool {
+        self.image.is_some()
+            && (self.controller().is_none() || self.status.is_some_and(SharedStatus::is_stale))
+    }
+
     pub(super) fn is_controller(&self) -> bool {
         self.controller().is_some() && self.controller() == self.node()
     }

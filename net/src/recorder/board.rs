@@ -3,19 +3,22 @@
 
 use std::{
     cell::Cell,
+    collections::VecDeque,
     sync::{
         Arc, Mutex, PoisonError,
         atomic::{AtomicU64, Ordering::Relaxed},
     },
+    time::Instant,
 };
 
 use millrace_engine::types::{ShardId, Work};
 
 use crate::{
-    limits::SHARD_LOAD_PERIOD_NS,
+    limits::{CONSOLE_POINTS, SHARD_LOAD_PERIOD_NS},
     wire::{
         ApiKey,
         load::{ClientLoad, ShardLoad},
+        traffic::Point,
     },
 };
 
@@ -24,7 +27,12 @@ use crate::{
 pub(crate) struct LoadBoard {
     slots: Arc<[Slot]>,
     shares_cpus: bool,
+    /// The metrics thread adds to it once a second, and any shard sends it to other consoles.
+    traffic: Arc<Mutex<VecDeque<Produced>>>,
 }
+
+/// A time, and the records and bytes per second that the node received then.
+type Produced = (Instant, f64, f64);
 
 #[derive(Default)]
 #[repr(align(128))]
@@ -43,7 +51,23 @@ struct Slot {
 impl LoadBoard {
     /// A shard that `shares_cpus` looks idle while it waits for one, so its work is counted.
     pub(crate) fn new(shards: usize, shares_cpus: bool) -> Self {
-        Self { slots: (0..shards).map(|_| Slot::default()).collect(), shares_cpus }
+        let slots = (0..shards).map(|_| Slot::default()).collect();
+        Self { slots, shares_cpus, traffic: Arc::default() }
+    }
+
+    /// Takes the records and the bytes per second that the whole node receives now.
+    pub(crate) fn report_traffic(&self, records: f64, bytes: f64) {
+        let mut traffic = self.traffic.lock().unwrap_or_else(PoisonError::into_inner);
+        if traffic.len() == CONSOLE_POINTS {
+            traffic.pop_front();
+        }
+        traffic.push_back((Instant::now(), records, bytes));
+    }
+
+    pub(crate) fn recent_traffic(&self) -> Vec<Point> {
+        let traffic = self.traffic.lock().unwrap_or_else(PoisonError::into_inner);
+        let age_ms = |time: &Instant| time.elapsed().as_secs_f64() * 1e3;
+        traffic.iter().map(|(time, records, bytes)| [age_ms(time), *records, *bytes]).collect()
     }
 
     fn slot(&self, shard: ShardId) -> &Slot {

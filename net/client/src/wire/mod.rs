@@ -40,6 +40,7 @@ pub mod slow_disks;
 pub(crate) mod tag;
 pub mod testing;
 pub mod tier_status;
+pub mod traffic;
 pub mod typed;
 mod versions;
 

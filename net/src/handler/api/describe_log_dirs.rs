@@ -24,7 +24,7 @@ use crate::{
         DescribeLogDirsResult, DescribeLogDirsTopic,
     },
     wire::{
-        clocks, limit_use, load, log_faults, queues, set_aside, slow_disks, tier_status,
+        clocks, limit_use, load, log_faults, queues, set_aside, slow_disks, tier_status, traffic,
         typed::TaggedFields,
     },
 };
@@ -41,6 +41,10 @@ pub(in crate::handler) async fn describe_log_dirs(
     }
     if load::TAG.is_in(&request.unknown_tagged_fields) {
         return describe_load(broker).await;
+    }
+    if traffic::TAG.is_in(&request.unknown_tagged_fields) {
+        let fields = traffic::encode(&broker.loads.recent_traffic());
+        return filled!(DescribeLogDirsResponse { unknown_tagged_fields: fields });
     }
     let wanted: Wanted<'_> = request.topics.as_ref().map(|topics| {
         let named = topics.iter().flat_map(|topic| {

@@ -17,6 +17,7 @@ const FILES: &[(&str, &str)] = files![
     "contents.js",
     "details.js",
     "dom.js",
+    "health.js",
     "lists.js",
     "overview.js",
     "parts.js",

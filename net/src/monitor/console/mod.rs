@@ -7,14 +7,17 @@
 //! | `overview`, `shards`, `tables`, `metadata`, `schemas` | answers from this node's own state |
 //! | `workers` | the threads that ask the cluster |
 //! | `records`, `group`, `transactions`, `traffic` | answers that need those threads |
+//! | `health`, `periodic` | the shared diagnosis, and results that are renewed in the background |
 //!
 //! Names and records reach the page only as JSON strings, and the scripts only set them as text.
 
 mod access;
 mod files;
 mod group;
+mod health;
 mod metadata;
 mod overview;
+mod periodic;
 mod records;
 mod refusal;
 mod schemas;
@@ -33,6 +36,7 @@ use serde_json::Value;
 pub(super) use self::viewer::Viewer;
 use self::{
     access::Access,
+    health::HealthWatch,
     refusal::{Refusal, Result},
     traffic::TrafficWatch,
     workers::Workers,
@@ -65,6 +69,7 @@ pub(super) struct Console {
     is_broker: bool,
     /// It is set once the node serves clients. The error says why it cannot be a client itself.
     workers: OnceLock<std::result::Result<Workers, String>>,
+    health: HealthWatch,
     traffic: TrafficWatch,
     registry: OnceLock<Browser>,
 }
@@ -79,6 +84,7 @@ impl Console {
             shows_records: config.console_shows_records(),
             is_broker: config.cluster.is_broker,
             workers: OnceLock::new(),
+            health: HealthWatch::default(),
             traffic: TrafficWatch::default(),
             registry: OnceLock::new(),
         }
@@ -122,6 +128,7 @@ impl Console {
 
     /// The node serves clients, and can be one.
     pub(super) fn connect(&self, client: OwnClient) {
+        self.health.connect(&client);
         self.workers.get_or_init(|| Ok(Workers::new(client)));
     }
 
@@ -207,6 +214,11 @@ impl Console {
                     sample.as_deref(),
                     page,
                 ))
+            }
+            "/console/health" => {
+                let viewer = admitted()?;
+                viewer.require_cluster()?;
+                self.workers().and_then(|_| self.health.watch(view, &viewer))
             }
             "/console/traffic" => {
                 Ok(self.traffic.watch(admitted()?.require_cluster()?.image(), self.workers().ok()))

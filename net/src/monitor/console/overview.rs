@@ -1,8 +1,9 @@
-//! The top of the console: the cluster's state, its nodes, this node's shards and the charts.
+//! The top of the console: the nodes as the metadata has them, this node's shards and its charts.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use millrace_engine::{
+    cluster::MemberStatus,
     config::address_text,
     types::{NodeId, lean::LeanCollect},
 };
@@ -16,13 +17,10 @@ use crate::monitor::{
     wall_ms,
 };
 
-/// A node that is only a controller counts as offline after this long without a heartbeat.
-const SILENCE_MAX_MS: u64 = 2_000;
-
-/// A user who may not describe the cluster learns only that.
+/// A user who may not describe the cluster learns only that, and whether the lists are current.
 pub(super) fn of(view: &View<'_>, viewer: Option<&Viewer>) -> Value {
     if let Some(viewer) = viewer.filter(|it| !it.sees_cluster()) {
-        return json!({ "restrictedUser": viewer.user() });
+        return json!({ "restrictedUser": viewer.user(), "isLastKnown": view.is_last_known() });
     }
     let all = view.census().cluster;
     json!({
@@ -30,16 +28,13 @@ pub(super) fn of(view: &View<'_>, viewer: Option<&Viewer>) -> Value {
         "cluster": view.image.map(|image| image.cluster_id()),
         "node": view.node().map(|node| node.0),
         "controller": view.controller().map(|node| node.0),
+        "isLastKnown": view.is_last_known(),
         "whyNotReady": view.why_not_ready,
         "uptimeSeconds": (wall_ms() - view.started_ms) / 1_000,
         "memoryBytes": process::resident_bytes(),
         "topics": view.image.map_or(0, |image| image.topic_count()),
         "partitions": all.all,
-        "offline": all.offline,
-        "underReplicated": all.under_replicated,
-        "underMinIsr": all.under_min_isr,
         "reassigning": all.reassigning,
-        "failedReplicas": view.failed_replicas(),
         "nodes": nodes(view),
         "shards": view.collector.shards().iter().map(shard).collect::<Vec<_>>(),
         "points": view.collector.points().iter().map(point).collect::<Vec<_>>(),
@@ -75,11 +70,8 @@ fn nodes(view: &View<'_>) -> Vec<Value> {
         brokers.chain(members.iter().map(|it| it.node)).chain([image.node_id()]).collect_set();
     let node = |id: NodeId| {
         let (broker, member) = (image.broker(id), members.iter().find(|it| it.node == id));
-        let is_heard = member.and_then(|it| it.last_heard).is_some_and(|it| it.1 < SILENCE_MAX_MS);
-        let is_present = is_heard || id == image.node_id();
-        // Without a controller nobody is fenced, so the registration alone would hide a dead voter.
-        let is_missed = view.controller().is_none() && member.is_some_and(|it| it.is_voter);
-        let is_online = broker.map_or(is_present, |it| !it.is_fenced && (is_present || !is_missed));
+        let is_heard = id == image.node_id() || member.is_some_and(MemberStatus::is_reachable);
+        let is_online = broker.map_or(is_heard, |it| !it.is_fenced);
         let endpoint = broker.and_then(|it| it.endpoints.first()?.first());
         let listener = view.config.listeners.first().filter(|_| !image.is_replicated());
         let address = endpoint

@@ -86,10 +86,7 @@ pub(super) fn topics(
                 let tier = tiers.get(&topic.id).copied().unwrap_or_default();
                 json!({ "sizeBytes": tier.remote_bytes, "partitions": tier.known })
             }),
-            "cluster": sample.map(|sample| {
-                let (rate, size_bytes) = sample.of_topic(topic);
-                json!({ "recordsIn": rate.records, "bytesIn": rate.bytes, "sizeBytes": size_bytes })
-            }),
+            "cluster": sample.map(|sample| sample.of_topic(topic)),
         })
     })
 }

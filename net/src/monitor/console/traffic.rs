@@ -1,23 +1,21 @@
-//! The traffic of the whole cluster, from the growth of every partition between two samples.
+//! The traffic of the whole cluster, which workers ask for while a console is open.
 //!
-//! A worker takes a sample with ListOffsets and DescribeLogDirs, and only while a console is open.
-//! Those need nothing but the client listener, so no node has to know another's metrics listener.
+//! Each node keeps its own last minutes, and the charts collect those. The rates of topics are the
+//! growth of every partition between two samples, taken with ListOffsets and DescribeLogDirs.
 
 use std::{
-    collections::{BTreeMap, HashMap, VecDeque},
-    sync::{Arc, Mutex},
+    collections::HashMap,
+    sync::Arc,
     time::{Duration, Instant},
 };
 
 use millrace_engine::{
-    group::OFFSETS_TOPIC,
     meta::{Image, Topic},
-    txn::TRANSACTION_STATE_TOPIC,
     types::{NodeId, TopicId},
 };
 use serde_json::{Value, json};
 
-use super::{refusal::explain, workers::Workers};
+use super::{periodic::Periodic, refusal::explain, workers::Workers};
 use crate::{
     client::{
         admin::{Admin, OffsetSpec},
@@ -25,28 +23,21 @@ use crate::{
         error::{ClientError, Result},
         group::Partitions,
     },
-    limits::{
-        CONSOLE_POINTS, CONSOLE_SAMPLE_INTERVAL, CONSOLE_SAMPLE_PAUSE_PER_REPLICA, CONSOLE_WATCH,
-        NODE_ID_STEP,
-    },
-    monitor::{lock, wall_ms},
+    limits::{CONSOLE_SAMPLE_INTERVAL, CONSOLE_SAMPLE_PAUSE_PER_REPLICA, NODE_ID_STEP},
+    monitor::wall_ms,
 };
 
 /// Partitions of one ListOffsets request, which stays below 1 MiB with the longest topic names.
 const PARTITIONS_PER_REQUEST: usize = 3_000;
 
-/// Growth per second.
-#[derive(Clone, Copy, Debug, Default, PartialEq)]
-pub(super) struct Rate {
-    pub(super) records: f64,
-    pub(super) bytes: f64,
-}
+/// The charts have a point for each second, and a page asks once a second.
+const HISTORY_PAUSE: Duration = Duration::from_millis(500);
 
-impl Rate {
-    fn add(&mut self, other: Self) {
-        self.records += other.records;
-        self.bytes += other.bytes;
-    }
+/// Growth per second.
+#[derive(Clone, Copy, Debug, PartialEq)]
+struct Rate {
+    records: f64,
+    bytes: f64,
 }
 
 /// One partition in a sample.
@@ -56,7 +47,8 @@ pub(super) struct Log {
     end: Option<(i64, Instant)>,
     /// The bytes of each replica, and when they were read.
     sizes: Vec<(NodeId, u64, Instant)>,
-    rate: Rate,
+    /// `None` unless this sample and the one before have its end.
+    rate: Option<Rate>,
 }
 
 impl Log {
@@ -72,28 +64,25 @@ impl Log {
         self.sizes.iter().find(|it| it.0 == node).map(|it| (it.1, it.2))
     }
 
-    fn rate_since(&self, before: &Self, leader: NodeId) -> Rate {
+    fn rate_since(&self, before: &Self, leader: NodeId) -> Option<Rate> {
         let growth = |((now, time), (then, earlier)): ((u64, Instant), (u64, Instant))| {
             let seconds = time.duration_since(earlier).as_secs_f64().max(1e-3);
             Some(now.checked_sub(then)? as f64 / seconds)
         };
         let end = |log: &Self| log.end.map(|(end, time)| (end.unsigned_abs(), time));
-        let records = end(self).zip(end(before)).and_then(growth).unwrap_or(0.0);
+        let records = end(self).zip(end(before)).and_then(growth)?;
         let sizes = self.timed_size_on(leader).zip(before.timed_size_on(leader));
         // If retention or compaction has shrunk the log, the records keep their last known size.
-        let Rate { records: earlier, bytes } = before.rate;
-        let estimate = if earlier > 0.0 { records * bytes / earlier } else { 0.0 };
-        Rate { records, bytes: sizes.and_then(growth).unwrap_or(estimate) }
+        let earlier = before.rate.filter(|it| it.records > 0.0);
+        let estimate = earlier.map_or(0.0, |it| records * it.bytes / it.records);
+        Some(Rate { records, bytes: sizes.and_then(growth).unwrap_or(estimate) })
     }
 }
 
-/// All partitions at about one time.
+/// All partitions at about one time. It lacks what a node has not answered.
+#[derive(Default)]
 pub(super) struct Sample {
     logs: HashMap<(TopicId, i32), Log>,
-    /// The first error that has left a gap in it.
-    problem: Option<String>,
-    /// It is out of date after this time.
-    expiry: Instant,
 }
 
 impl Sample {
@@ -101,32 +90,34 @@ impl Sample {
         self.logs.get(&(topic, partition))
     }
 
-    /// The rate of a topic, and the bytes on the leaders of its partitions if all are known.
-    pub(super) fn of_topic(&self, topic: &Topic) -> (Rate, Option<u64>) {
-        let (mut rate, mut size_bytes) = (Rate::default(), Some(0));
+    /// The rates of a topic without its `unknown` partitions, and its size if all sizes are known.
+    pub(super) fn of_topic(&self, topic: &Topic) -> Value {
+        let (mut rates, mut size_bytes) = (Vec::new(), Some(0));
         for (index, state) in (0..).zip(&topic.partitions) {
             let log = self.log(topic.id, index);
-            rate.add(log.map(|it| it.rate).unwrap_or_default());
+            rates.extend(log.and_then(|it| it.rate));
             let size = log.and_then(|it| it.size_on(state.leader));
             size_bytes = size_bytes.zip(size).map(|(sum, size)| sum + size);
         }
-        (rate, size_bytes)
+        let sum = |of: fn(&Rate) -> f64| rates.iter().map(of).reduce(|sum, it| sum + it);
+        json!({
+            "recordsIn": sum(|it| it.records),
+            "bytesIn": sum(|it| it.bytes),
+            "unknown": topic.partitions.len() - rates.len(),
+            "sizeBytes": size_bytes,
+        })
     }
 
     fn take(admin: &mut Admin, image: &Image, before: Option<&Self>) -> Result<Self> {
         let names = image.topics().flat_map(|topic| {
             (0..).zip(&topic.partitions).map(|(index, _)| (topic.name.clone(), index))
         });
-        let (ends, error) = high_watermarks(admin, &names.collect())?;
-        let mut problem = error.as_ref().map(explain);
+        let (ends, _) = high_watermarks(admin, &names.collect())?;
         let mut logs = HashMap::<_, Log>::new();
         for id in admin.metadata(Some(&[]))?.brokers.into_keys() {
             // With a listener per core, a node has several IDs.
             let node = NodeId(if image.has_broker(NodeId(id)) { id } else { id % NODE_ID_STEP });
-            let directories = admin.log_dirs(id).unwrap_or_else(|error| {
-                problem.get_or_insert_with(|| format!("node {}: {}", node.0, explain(&error)));
-                Vec::new()
-            });
+            let directories = admin.log_dirs(id).unwrap_or_default();
             let time = Instant::now();
             for size in directories.iter().flat_map(|it| &it.logs).filter(|it| !it.is_future) {
                 let Some(topic) = image.topic(&size.topic) else { continue };
@@ -143,25 +134,33 @@ impl Sample {
                 }
             }
         }
-        Ok(Self { logs, problem, expiry: Instant::now() + pause(image) + CONSOLE_WATCH })
-    }
-
-    /// A point of the charts, with the rates of each leader. Internal topics are left out.
-    fn point(&self, image: &Image) -> Value {
-        let mut nodes = BTreeMap::<i32, Rate>::new();
-        let is_internal = |name: &str| [OFFSETS_TOPIC, TRANSACTION_STATE_TOPIC].contains(&name);
-        for topic in image.topics().filter(|topic| !is_internal(&topic.name)) {
-            for (index, state) in (0..).zip(&topic.partitions) {
-                let rate = self.log(topic.id, index).map(|log| log.rate).unwrap_or_default();
-                nodes.entry(state.leader.0).or_default().add(rate);
-            }
-        }
-        let rates = nodes.iter().map(|(id, it)| json!([id, it.records.round(), it.bytes.round()]));
-        json!({ "timeMs": wall_ms(), "nodes": rates.collect::<Vec<_>>() })
+        Ok(Self { logs })
     }
 }
 
-fn pause(image: &Image) -> Duration {
+/// The last minutes of each online broker, with times by this node's clock.
+fn history(admin: &mut Admin, image: &Image) -> Result<Value> {
+    admin.metadata(Some(&[]))?;
+    let began_ms = wall_ms();
+    let of_node = |NodeId(id): NodeId| {
+        let (points, now_ms) = (admin.recent_traffic(id), wall_ms() as f64);
+        let problem = match &points {
+            Ok(points) if points.is_empty() => {
+                Some("it has just started, runs an older release or has no metrics listener".into())
+            }
+            answer => answer.as_ref().err().map(explain),
+        };
+        let points = points.unwrap_or_default().into_iter();
+        let points = points.map(|[age_ms, records, bytes]| [now_ms - age_ms, records, bytes]);
+        let points: Vec<_> = points.map(|it| it.map(f64::round)).collect();
+        json!({ "id": id, "points": points, "problem": problem })
+    };
+    let nodes: Vec<_> = image.unfenced_brokers().into_iter().map(of_node).collect();
+    Ok(json!({ "timeMs": began_ms, "nodes": nodes }))
+}
+
+/// The time between two samples, which grows with the cluster.
+pub(super) fn pause(image: &Image) -> Duration {
     let replicas = image.topics().flat_map(|it| &it.partitions).map(|it| it.replicas.len());
     let replicas = u32::try_from(replicas.sum::<usize>()).unwrap_or(u32::MAX);
     CONSOLE_SAMPLE_INTERVAL.max(CONSOLE_SAMPLE_PAUSE_PER_REPLICA * replicas)
@@ -190,69 +189,40 @@ pub(super) fn high_watermarks(
     Ok((ends, first_error))
 }
 
-/// Keeps the latest sample and the points of the charts.
 #[derive(Default)]
 pub(super) struct TrafficWatch {
-    state: Arc<Mutex<State>>,
-}
-
-#[derive(Default)]
-struct State {
-    latest: Option<Arc<Sample>>,
-    points: VecDeque<Value>,
-    /// Why the last sample failed or has gaps.
-    problem: Option<String>,
-    is_sampling: bool,
-    not_before: Option<Instant>,
-}
-
-impl State {
-    fn latest(&mut self) -> Option<Arc<Sample>> {
-        if self.latest.take_if(|sample| sample.expiry < Instant::now()).is_some() {
-            self.points.clear();
-        }
-        self.latest.clone()
-    }
-
-    fn finish(&mut self, image: &Image, sampled: Result<(Sample, Option<Value>)>) {
-        self.problem = match &sampled {
-            Ok((sample, _)) => sample.problem.clone(),
-            Err(error) => Some(explain(error)),
-        };
-        if let Ok((sample, point)) = sampled {
-            self.latest = Some(Arc::new(sample));
-            self.points.extend(point);
-            self.points.drain(..self.points.len().saturating_sub(CONSOLE_POINTS));
-        }
-        (self.is_sampling, self.not_before) = (false, Some(Instant::now() + pause(image)));
-    }
+    sample: Periodic<Sample>,
+    history: Periodic<Value>,
 }
 
 impl TrafficWatch {
     /// The latest sample, unless it is out of date.
     pub(super) fn latest(&self) -> Option<Arc<Sample>> {
-        lock(&self.state).latest()
+        self.sample.latest()
     }
 
-    /// Has a sample taken if one is due, and returns the points so far. The result is `null` on a
-    /// single node, whose own traffic is all there is, and on a node that has no workers.
+    /// Renews what is due, and returns the nodes' last minutes. The result is `null` on a single
+    /// node, whose own traffic is all there is, and on a node that has no workers.
     pub(super) fn watch(&self, image: &Arc<Image>, workers: Option<&Workers>) -> Value {
         let Some(workers) = workers.filter(|_| image.is_replicated()) else { return Value::Null };
-        let mut state = lock(&self.state);
-        let before = state.latest();
-        if !state.is_sampling && state.not_before.is_none_or(|time| time <= Instant::now()) {
-            let (shared, image) = (self.state.clone(), image.clone());
-            let submitted = workers.submit(Box::new(move |connection| {
-                let sampled = connection.admin().and_then(|admin| {
-                    let sample = Sample::take(admin, &image, before.as_deref())?;
-                    let point = before.map(|_| sample.point(&image));
-                    Ok((sample, point))
-                });
-                lock(&shared).finish(&image, sampled);
+        let nothing = |why: Option<_>| json!({ "timeMs": wall_ms(), "nodes": [], "problem": why });
+        // If the workers are busy, the next request tries again.
+        if let Some(run) = self.history.begin(false) {
+            let image = image.clone();
+            let _ = workers.submit(Box::new(move |connection| {
+                let found = connection.admin().and_then(|admin| history(admin, &image));
+                let found = found.unwrap_or_else(|error| nothing(Some(explain(&error))));
+                run.finish(found, HISTORY_PAUSE);
             }));
-            state.is_sampling = submitted.is_ok();
         }
-        json!({ "points": state.points, "problem": state.problem })
+        if let Some(run) = self.sample.begin(false) {
+            let (image, before) = (image.clone(), self.sample.latest());
+            let _ = workers.submit(Box::new(move |connection| {
+                let take = |admin| Sample::take(admin, &image, before.as_deref());
+                run.finish(connection.admin().and_then(take).unwrap_or_default(), pause(&image));
+            }));
+        }
+        self.history.latest().map_or_else(|| nothing(None), |it| Value::clone(&it))
     }
 }
 
@@ -269,9 +239,9 @@ mod tests {
         };
         let mut second = log(2, 300, 9_000);
         second.rate = second.rate_since(&log(0, 100, 1_000), leader);
-        assert_eq!(second.rate, Rate { records: 100.0, bytes: 4_000.0 });
+        assert_eq!(second.rate, Some(Rate { records: 100.0, bytes: 4_000.0 }));
         let third = log(4, 400, 500).rate_since(&second, leader);
-        assert_eq!(third, Rate { records: 50.0, bytes: 2_000.0 });
-        assert_eq!(Log::default().rate_since(&second, leader), Rate::default());
+        assert_eq!(third, Some(Rate { records: 50.0, bytes: 2_000.0 }));
+        assert_eq!(Log::default().rate_since(&second, leader), None);
     }
 }

@@ -71,10 +71,11 @@ export function chart(id, title, points, series, scaleOf, format) {
   const lines = series.map(([, field, style]) => {
     const places = shown.map((point) => [
       x((endMs - point.timeMs) / 1000),
-      point[field] === null ? null : y(point[field]),
+      (point[field] ?? null) === null ? null : y(point[field]),
     ]);
     const isFilled = scaleOf === linearScale && !style.includes("thin") && places.length > 0;
-    const area = isFilled ? `${line(places)}V${y(0)}H${places[0][0]}Z` : "";
+    const outline = places.map(([across, up]) => [across, up ?? y(0)]);
+    const area = isFilled ? `${line(outline)}V${y(0)}H${places[0][0]}Z` : "";
     const path = (pathStyle, d) => svg("path", { class: pathStyle, d });
     return svg("g", { class: style }, path("area", area), path("line", line(places)));
   });
@@ -85,13 +86,13 @@ export function chart(id, title, points, series, scaleOf, format) {
   show(id, caption, svg("svg", attributes, grid, times, lines.reverse()));
 }
 
-/** @type {(values: number[]) => SVGElement} */
+/** @type {(values: (number | null)[]) => SVGElement} */
 export function trend(values) {
   const most = Math.max(...values, 1);
   const step = 96 / Math.max(values.length - 1, 1);
-  const places = values.map((value, at) => [step * at, 17 - (16 * value) / most]);
-  const isGrowing =
-    values.at(-1) > values[0] && values.every((it, at) => it >= (values[at - 1] ?? 0));
+  const places = values.map((value, at) => [step * at, value === null ? null : 17 - (16 * value) / most]);
+  const known = values.filter((value) => value !== null);
+  const isGrowing = known.at(-1) > known[0] && known.every((it, at) => it >= (known[at - 1] ?? 0));
   const attributes = { class: `trend ${isGrowing ? "growing" : "c0"}`, viewBox: "0 0 96 18" };
   return svg("svg", attributes, svg("path", { class: "line", d: line(places) }));
 }

@@ -5,14 +5,17 @@ import { Refusal, load } from "./api.js";
 import { drawAcls, drawGroup, drawReassignments } from "./details.js";
 import { drawSettings, drawSubscriptions, drawTransactions } from "./details.js";
 import { byId, html, note, show, span } from "./dom.js";
+import { drawSilence } from "./health.js";
 import { drawGroups, drawPartitions, drawTopics } from "./lists.js";
-import { drawOverview } from "./overview.js";
+import { drawOverview, loadOverview } from "./overview.js";
 import { pageOf, turnTo } from "./parts.js";
 import { closeRecords, openRecords } from "./records.js";
 import { drawSchema, drawSubjects } from "./schemas.js";
 import { drawShards } from "./shards.js";
 
 const POLL_MS = 1000;
+/** The title of a hidden tab still states the health. */
+const TITLE_POLL_MS = 10000;
 const TOPIC_VIEWS = { partitions: "Partitions", records: "Records", settings: "Settings" };
 const CLUSTER_VIEWS = ["shards", "transactions", "schemas", "reassignments", "acls", "subscriptions"];
 
@@ -66,10 +69,11 @@ function route() {
 
 /**
  * Returns a function that loads and draws now, and again every second while the page is visible.
+ * It repeats after `hiddenMs` in a hidden page, if that is given.
  * @type {(fetchIt: () => Promise<any>, draw: (loaded: any) => void,
- *   fail: (error: Error) => void) => () => Promise<void>}
+ *   fail: (error: Error) => void, hiddenMs?: number) => () => Promise<void>}
  */
-function poller(fetchIt, draw, fail) {
+function poller(fetchIt, draw, fail, hiddenMs) {
   let round = 0;
   let timer;
   return async function refresh() {
@@ -78,25 +82,23 @@ function poller(fetchIt, draw, fail) {
     const next = await fetchIt().then((it) => () => draw(it), (error) => () => fail(error));
     // A newer refresh has begun meanwhile.
     if (own !== round) return;
-    if (!document.hidden) timer = setTimeout(refresh, POLL_MS);
+    const pauseMs = document.hidden ? hiddenMs : POLL_MS;
+    if (pauseMs) timer = setTimeout(refresh, pauseMs);
     next();
   };
 }
 
 const refreshHeader = poller(
-  async () => {
-    const overview = await load("overview");
-    return [overview, overview.cluster ? await load("traffic") : null];
-  },
-  ([overview, traffic]) => {
+  loadOverview,
+  (loaded) => {
     document.body.classList.remove("stale");
-    drawOverview(overview, traffic);
+    drawOverview(...loaded);
   },
   (error) => {
     document.body.classList.add("stale");
-    show("headline", "This node does not respond");
-    note("warning", `The figures below are old. The console keeps trying (${error.message}).`);
+    drawSilence(error);
   },
+  TITLE_POLL_MS,
 );
 
 // It has a poller of its own, because it may wait for a node that is down.

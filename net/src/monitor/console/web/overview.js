@@ -1,74 +1,85 @@
 // The headline, the nodes, and the traffic of the cluster and of this node.
 /* global document */
 
+import { Refusal, load } from "./api.js";
 import { chart, linearScale, logScale } from "./charts.js";
-import { byId, html, note, show, span } from "./dom.js";
+import { byId, html, note, show } from "./dom.js";
+import { drawHealth, headline, isDown, nodeState } from "./health.js";
+import { partitionSummary, setHeadline } from "./health.js";
 import { bar, colour, setNodes, table } from "./parts.js";
 import { shardLink } from "./shards.js";
-import { NONE, age, bytes, count, latency, plural, rate, time } from "./units.js";
+import { age, bytes, count, latency, plural, rate } from "./units.js";
 
 /**
- * A point has the ID, the records per second and the bytes per second of each leader.
- * @typedef {{timeMs: number, nodes: [number, number, number][]}} ClusterPoint
- * @typedef {{points: ClusterPoint[], problem: string | null}} Traffic
+ * A node's point has its time, and the records and the bytes per second.
+ * @typedef {{id: number, points: number[][], problem: string | null}} NodeTraffic
+ * @typedef {{timeMs: number, nodes: NodeTraffic[], problem?: string | null}} Traffic
+ * @typedef {import("./health.js").Check} Check
  */
 
 /** A larger cluster's charts have only the total. */
 const NODES_IN_CHART = 6;
 
-/** The cluster's charts say when they began if the node's own charts are older by this much. */
-const LATE_START_MS = 10_000;
+const CHART_SECONDS = 300;
+
+/** A node's point stands for this long, unless another one follows. */
+const POINT_MS = 3000;
+
+/** @type {Check} */
+const UNCHECKED = { isCurrent: false, ageSeconds: 0, failure: null, problems: [], notes: [], consoles: [] };
+
+/**
+ * The points of each node, which the page keeps after a node has stopped or restarted.
+ * @type {Map<number, number[][]>}
+ */
+const histories = new Map();
 
 /** @type {(overview: any) => string} */
 const own = (overview) => (overview.node === null ? "this node" : `node ${overview.node}`);
 
 /**
- * A point with the fields `records` and `bytes`, and `records1`, `bytes1` and so on for each node.
- * @type {(point: ClusterPoint) => any}
+ * A point for each second, with the sums `records` and `bytes`, and `records1`, `bytes1` and so on
+ * for each node. An unknown value is null.
+ * @type {(traffic: Traffic) => any[]}
  */
-function totals({ timeMs, nodes }) {
-  const point = { timeMs, records: 0, bytes: 0 };
-  for (const [id, records, size] of nodes) {
-    point.records += point[`records${id}`] = records;
-    point.bytes += point[`bytes${id}`] = size;
+function clusterPoints(traffic) {
+  const startMs = (Math.floor(traffic.timeMs / 1000) - CHART_SECONDS + 1) * 1000;
+  for (const { id, points } of traffic.nodes) {
+    const isEarlier = ([timeMs]) => timeMs > startMs && timeMs < (points[0]?.[0] ?? Infinity) - 500;
+    histories.set(id, [...(histories.get(id) ?? []).filter(isEarlier), ...points]);
   }
-  return point;
+  const empty = (_, at) => ({ timeMs: startMs + at * 1000, records: null, bytes: null });
+  const all = Array.from({ length: CHART_SECONDS }, empty);
+  for (const [id, points] of histories) {
+    let next = 0;
+    for (const point of all) {
+      while (points[next]?.[0] <= point.timeMs) next++;
+      const [timeMs, records, size] = points[next - 1] ?? [];
+      if (!(point.timeMs - timeMs < POINT_MS)) continue;
+      point.records += point[`records${id}`] = records;
+      point.bytes += point[`bytes${id}`] = size;
+    }
+  }
+  const first = all.findIndex((point) => point.records !== null);
+  return first < 0 ? [] : all.slice(first);
 }
 
-/** @type {(overview: any) => string} */
-function headline(overview) {
-  const down = overview.nodes.filter((node) => !node.isOnline);
-  if (overview.nodes.length === 0) return "This node is starting";
-  if (overview.controller === null) return "The cluster has no controller";
-  if (down.length === 1) return `Node ${down[0].id} is offline`;
-  if (down.length > 1) return `${down.length} of ${overview.nodes.length} nodes are offline`;
-  const { length } = overview.nodes;
-  return length === 1 ? "The node is online" : `All ${length} nodes are online`;
-}
-
-/** @type {(overview: any, traffic: Traffic | null) => any[]} */
-function claim(overview, traffic) {
+/** @type {(overview: any, check: Check, latest: any) => any[]} */
+function claim(overview, check, latest) {
   if (overview.nodes.length === 0) return [];
+  if (overview.partitions === 0) return ["There are no topics yet."];
   const all = `${plural(overview.partitions, "partition")} in ${plural(overview.topics, "topic")}`;
-  const problems = [
-    [overview.offline, "offline"],
-    [overview.underMinIsr, "below min.insync.replicas"],
-    [overview.underReplicated, "under-replicated"],
-    [overview.failedReplicas, "failed on this node"],
-  ].filter(([number]) => number > 0);
-  const parts = problems.map(([number, what]) => [", ", span("bad", `${count(number)} ${what}`)]);
-  const health = parts.length > 0 ? parts : [", ", html("b", { class: "good" }, "all in sync")];
-  const ofCluster = traffic?.points.map(totals).at(-1)?.records;
+  const ofCluster = latest?.records ?? null;
+  const isMissing = (node) => node.isOnline && node.shards !== null && !(`records${node.id}` in latest);
+  const least = ofCluster !== null && overview.nodes.some(isMissing) ? "at least " : "";
   const number = ofCluster ?? overview.points.at(-1)?.recordsIn ?? 0;
-  const who = ofCluster === undefined ? "This node" : "The cluster";
-  const records = html("b", {}, `${count(number)} records/s`);
-  return overview.partitions === 0
-    ? ["There are no topics yet."]
-    : [all, health, `. ${who} receives `, records, "."];
+  const who = ofCluster === null ? "This node" : "The cluster";
+  const records = html("b", {}, `${least}${count(number)} records/s`);
+  return [all, partitionSummary(check), `. ${who} receives `, records, "."];
 }
 
-/** @type {(node: any, overview: any) => HTMLElement} */
-function nodeCard(node, overview) {
+/** @type {(node: any, overview: any, check: Check) => HTMLElement} */
+function nodeCard(node, overview, check) {
   const role = node.id === overview.controller ? "controller" : node.isVoter ? "voter" : null;
   const facts = [node.address, node.rack && `rack ${node.rack}`, overview.nodes.length > 1 && role];
   const figures = [
@@ -77,35 +88,35 @@ function nodeCard(node, overview) {
     ["replicas", node.replicas],
     ["in sync", node.inSync],
   ].map(([label, number]) => html("div", {}, html("dt", {}, label), html("dd", {}, count(number))));
-  const state = node.isOnline ? span("good", "online") : span("bad", "offline");
+  const { isLastKnown } = overview;
   return html(
     "article",
-    { class: `card ${node.isOnline ? colour(node.id) : "offline"}`, id: `node-${node.id}` },
-    html("div", {}, html("h2", {}, `Node ${node.id}`), state),
+    { class: `card ${isDown(node, check) ? "offline" : colour(node.id)}`, id: `node-${node.id}` },
+    html("div", {}, html("h2", {}, `Node ${node.id}`), nodeState(node, check)),
     html("p", { class: "soft" }, facts.filter(Boolean).join(" · ")),
-    html("dl", {}, figures),
+    html("dl", { class: isLastKnown ? "soft" : "" }, figures),
+    isLastKnown ? html("p", { class: "soft" }, "These are the last known figures.") : null,
   );
 }
 
-/** @type {(overview: any, traffic: Traffic | null) => void} */
-function drawHeader(overview, traffic) {
+/** @type {(overview: any, check: Check, latest: any) => void} */
+function drawHeader(overview, check, latest) {
   const facts = [
     `Millrace ${overview.version}`,
     overview.cluster && `cluster ${overview.cluster}`,
     `${own(overview)}, up for ${age(overview.uptimeSeconds)}, ${bytes(overview.memoryBytes)} of memory`,
   ];
-  document.title = `${headline(overview)} · Millrace`;
   show("kicker", facts.filter(Boolean).join(" · "));
-  show("headline", headline(overview));
-  show("claim", claim(overview, traffic));
+  setHeadline(headline(overview.nodes, check));
+  show("claim", claim(overview, check, latest));
   const { whyNotReady } = overview;
   note("warning", whyNotReady && `This node is not ready (${whyNotReady}).`);
   show("moving", overview.reassigning > 0 ? count(overview.reassigning) : null);
 }
 
-/** @type {(overview: any) => void} */
-function drawNodes(overview) {
-  show("nodes", overview.nodes.map((node) => nodeCard(node, overview)));
+/** @type {(overview: any, check: Check) => void} */
+function drawNodes(overview, check) {
+  show("nodes", overview.nodes.map((node) => nodeCard(node, overview, check)));
   show("traffic", `Traffic on ${own(overview)}`);
   const traffic = [["produced", "bytesIn", "c0"], ["fetched", "bytesOut", "c2"]];
   chart("throughput", "Throughput", overview.points, traffic, linearScale, rate);
@@ -128,41 +139,51 @@ function drawNodes(overview) {
   ], overview.shards);
 }
 
-/** @type {(overview: any, traffic: Traffic | null) => void} */
-function drawCluster(overview, traffic) {
+/** @type {(overview: any, traffic: Traffic | null, points: any[]) => void} */
+function drawCluster(overview, traffic, points) {
   byId("cluster").hidden = traffic === null;
   if (traffic === null) return;
   const brokers = overview.nodes.filter((node) => node.shards !== null).map((node) => node.id);
   const ids = brokers.length > NODES_IN_CHART ? [] : brokers;
-  const idle = Object.fromEntries(ids.flatMap((id) => [[`records${id}`, 0], [`bytes${id}`, 0]]));
-  const points = traffic.points.map((point) => ({ ...idle, ...totals(point) }));
   const series = (field) => [
     ["all", field, "total"],
     ...ids.map((id) => [`node ${id}`, `${field}${id}`, `${colour(id)} thin`]),
   ];
-  const known = (format) => (value) => (value === null ? NONE : format(value));
   const records = "Records per second, by leader";
   chart("cluster-records", records, points, series("records"), linearScale, count);
-  const size = "Bytes produced, by leader";
-  chart("cluster-bytes", size, points, series("bytes"), linearScale, known(rate));
-  const began = points[0]?.timeMs ?? Infinity;
-  const since = points.length > 0 ? `began at ${time(began)}` : "begin in a moment";
-  const isYoung = began - (overview.points[0]?.timeMs ?? 0) > LATE_START_MS;
-  const cause = "because the cluster is sampled only while a console is open";
-  note("cluster-began", isYoung && `These two charts ${since}, ${cause}.`);
-  note("cluster-problem", traffic.problem && `These figures are incomplete: ${traffic.problem}`);
+  chart("cluster-bytes", "Bytes produced, by leader", points, series("bytes"), linearScale, rate);
+  const gaps = brokers.filter((id) => points.some((point) => !(`records${id}` in point)));
+  const lacking = `${gaps.length > 1 ? "nodes" : "node"} ${gaps.join(", ")}`;
+  note("cluster-gaps", gaps.length > 0 && `For part of this time, the totals lack ${lacking}.`);
+  const problems = traffic.nodes.map((it) => it.problem && `node ${it.id}: ${it.problem}`);
+  const problem = [traffic.problem, ...problems].filter(Boolean).join("; ");
+  note("cluster-problem", problem && `These figures are incomplete: ${problem}`);
 }
 
-/** @type {(overview: any, traffic: Traffic | null) => void} */
-export function drawOverview(overview, traffic) {
+/** @type {() => Promise<[any, Check | null, Traffic | null]>} */
+export async function loadOverview() {
+  const overview = await load("overview");
+  if (!overview.cluster) return [overview, null, null];
+  const refused = (error) =>
+    error instanceof Refusal ? { ...UNCHECKED, failure: error.message } : Promise.reject(error);
+  // A hidden tab shows only its title.
+  const traffic = document.hidden ? null : load("traffic");
+  return Promise.all([overview, load("health").catch(refused), traffic]);
+}
+
+/** @type {(overview: any, latestCheck: Check | null, traffic: Traffic | null) => void} */
+export function drawOverview(overview, latestCheck, traffic) {
+  const check = latestCheck ?? UNCHECKED;
+  drawHealth(overview, check);
   if (document.body.classList.toggle("restricted", "restrictedUser" in overview)) {
     show("kicker", "Millrace");
-    show("headline", `Topics and groups of ${overview.restrictedUser}`);
+    setHeadline(`Topics and groups of ${overview.restrictedUser}`);
     show("claim", "Nodes and traffic need the Describe permission on the cluster.");
     return note("warning", null);
   }
+  const points = traffic === null ? [] : clusterPoints(traffic);
   setNodes(overview.nodes.map((node) => node.id));
-  drawHeader(overview, traffic);
-  drawNodes(overview);
-  drawCluster(overview, traffic);
+  drawHeader(overview, check, points.at(-1));
+  drawNodes(overview, check);
+  drawCluster(overview, traffic, points);
 }

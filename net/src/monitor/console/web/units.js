@@ -19,7 +19,13 @@ export function bytes(number) {
 }
 
 /** @type {(number: number | null) => string} */
-export const rate = (number) => (number ? `${bytes(number)}/s` : "0");
+export const rate = (number) => (number ? `${bytes(number)}/s` : count(number));
+
+/**
+ * The text of a sum that lacks `unknown` parts.
+ * @type {(text: string, unknown: number) => string}
+ */
+export const atLeast = (text, unknown) => (unknown > 0 && text !== NONE ? `≥ ${text}` : text);
 
 /** @type {(seconds: number | null) => string} */
 export function latency(seconds) {
