@@ -9,6 +9,8 @@
 
 /** Control characters, and those that are invisible or change the direction of text. */
 const HIDDEN = /[\p{Cc}\p{Zl}\p{Zp}\p{Bidi_Control}\u200b\ufeff]/gu;
+/** In a name, also the joiners and selectors that a text needs, and spaces that look like none. */
+const HIDDEN_IN_NAME = /[\p{Cc}\p{Cf}\p{Cs}\p{Default_Ignorable_Code_Point}]|[^\P{Z} ]|^ | $/gu;
 const BINARY = /[^\P{Cc}\t\n\r]/u;
 const JSON_TOKEN = /"(?:[^"\\]|\\.)*"?|[{[]\s*[}\]]|[{}[\],:]|[^\s"{}[\],:]+/gs;
 const INDENT_MAX = 32;
@@ -28,12 +30,21 @@ function decode(bytes, isCut, fatal) {
   }
 }
 
-/** @type {(text: string, isBlock: boolean) => string} */
-export function escaped(text, isBlock) {
-  const names = { "\n": isBlock ? "\n" : "\\n", "\t": isBlock ? "\t" : "\\t", "\r": "\\r" };
-  const code = (it) => `\\u${it.charCodeAt(0).toString(16).padStart(4, "0")}`;
-  return text.replace(HIDDEN, (it) => names[it] ?? code(it));
-}
+/** @type {(character: string) => string} As JSON spells it. */
+const escape = (character) =>
+  ({ "\n": "\\n", "\t": "\\t", "\r": "\\r" })[character] ??
+  character.replace(/./gs, (it) => `\\u${it.charCodeAt(0).toString(16).padStart(4, "0")}`);
+
+/** @type {(text: string, isBlock: boolean) => string} A block keeps its lines and tabs. */
+export const escaped = (text, isBlock) =>
+  text.replace(HIDDEN, (it) => (isBlock && "\n\t".includes(it) ? it : escape(it)));
+
+/**
+ * A name that a client has chosen, with its control, direction and invisible characters spelled
+ * out. Every view and dialog shows names through this.
+ * @type {(name: string) => string}
+ */
+export const visible = (name) => name.replace(HIDDEN_IN_NAME, escape);
 
 /**
  * Text that has been cut cannot be parsed, so its start decides.
@@ -80,6 +91,17 @@ function hex(bytes, isBlock) {
 }
 
 /**
+ * The number that Kafka's IntegerSerializer or LongSerializer would have written as `bytes`. Null
+ * unless its first byte is only a sign, which is rare in hashes and floating-point numbers.
+ * @type {(bytes: Uint8Array) => number | bigint | null}
+ */
+function integer(bytes) {
+  if (![4, 8].includes(bytes.length) || ![0, 255].includes(bytes[0])) return null;
+  const view = new DataView(bytes.buffer);
+  return bytes.length === 4 ? view.getInt32(0) : view.getBigInt64(0);
+}
+
+/**
  * The text to show, and the format that it has. Only a block has several lines.
  * @type {(field: Field, format: Format, isBlock: boolean) => {text: string, kind: string}}
  */
@@ -93,6 +115,8 @@ export function render(field, format, isBlock) {
   const text = format === "hex" ? null : decode(bytes, isCut, format === "auto");
   const end = isCut ? "…" : "";
   if (text === null || (format === "auto" && BINARY.test(text))) {
+    const number = format === "auto" && !isCut ? integer(bytes) : null;
+    if (number !== null) return { text: String(number), kind: `int${8 * bytes.length}` };
     return { text: hex(bytes, isBlock) + end, kind: "hex" };
   }
   if (format === "text" || !isJson(text, isCut)) {
