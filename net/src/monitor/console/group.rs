@@ -46,6 +46,11 @@ impl Row<'_> {
     fn uncommitted_records(&self) -> Option<i64> {
         Some((self.end? - self.start?).max(0))
     }
+
+    /// Whether neither the lag nor a bound of it is known, usually for lack of a leader.
+    fn is_unknown(&self) -> bool {
+        self.lag.is_none() && self.uncommitted_records().is_none()
+    }
 }
 
 /// `page` is that of the partitions, and `member_page` that of the members. As in Kafka, topics
@@ -76,7 +81,7 @@ pub(super) fn describe(
         viewer.image().topic(topic).is_some_and(|it| it.partition(PartitionIndex(*index)).is_some())
             && viewer.allows(Operation::Describe, ResourceType::Topic.named(topic))
     };
-    let all = offsets.keys().chain(owners.keys().copied());
+    let all = offsets.keys().chain(progress.errors().keys()).chain(owners.keys().copied());
     let partitions: Partitions = all.filter(is_shown).cloned().collect();
     let (ends, _) = high_watermarks(admin, &partitions)?;
     let committed =
@@ -100,15 +105,18 @@ pub(super) fn describe(
     };
     let mut rows: Vec<_> = partitions.iter().map(row).collect();
     rows.lean_sort_by_key(|row| {
-        Reverse((row.stall.is_some(), row.stuck_seconds, row.lag.or(row.uncommitted_records())))
+        let lag = row.lag.or(row.uncommitted_records());
+        Reverse((row.stall.is_some(), row.stuck_seconds, row.is_unknown(), lag))
     });
-    let uncommitted = rows.iter().filter(|it| !it.members.is_empty() && it.committed.is_none());
+    let uncommitted =
+        rows.iter().filter(|it| !it.members.is_empty() && it.uncommitted_records().is_some());
     Ok(json!({
         "type": details.kind.name(),
         "state": group.state,
         "assignor": cut(&group.assignor),
         "coordinator": group.coordinator.node_id,
         "lag": rows.iter().filter_map(|row| row.lag).reduce(i64::saturating_add),
+        "unknown": rows.iter().filter(|it| it.is_unknown()).count(),
         "uncommitted": uncommitted.count(),
         "uncommittedRecords": uncommitted_records(rows.iter()),
         "members": members(&details, &rows, member_page),
@@ -123,6 +131,7 @@ fn partition(row: &Row<'_>) -> Value {
         "committed": row.committed,
         "end": row.end,
         "lag": row.lag,
+        "unknown": u8::from(row.is_unknown()),
         "start": row.start,
         "uncommittedRecords": row.uncommitted_records(),
         "stall": row.stall,
@@ -158,6 +167,7 @@ fn members(details: &GroupDetails, rows: &[Row<'_>], page: usize) -> Value {
             "activeTasks": tasks("active"),
             "standbyTasks": tasks("standby"),
             "lag": share(member).1,
+            "unknown": rows.iter().filter(is_own).filter(|it| it.is_unknown()).count(),
             "uncommittedRecords": uncommitted_records(rows.iter().filter(is_own)),
         })
     })

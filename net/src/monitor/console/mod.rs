@@ -171,11 +171,12 @@ impl Console {
         }
         let (name, page) = name_and_page(request);
         let sample = self.traffic.latest();
-        let (sample, user) = (sample.as_deref(), viewer.as_ref());
+        let findings = self.health.findings(viewer.as_ref());
+        let (known, user) = ((sample.as_deref(), &*findings), viewer.as_ref());
         let json = match request.path() {
             "/console/overview" => overview::of(view, user),
-            "/console/topics" => tables::topics(view, user, sample, &name, page),
-            "/console/partitions" => tables::partitions(view, user, sample, &name, page)?,
+            "/console/topics" => tables::topics(view, user, known, &name, page),
+            "/console/partitions" => tables::partitions(view, user, known, &name, page)?,
             "/console/groups" => {
                 tables::groups(view, user, &name, &request.parameter("topic"), page)
             }

@@ -8,7 +8,8 @@ use std::{
 
 use millrace_engine::{
     acl::{Operation, Resource, ResourceType},
-    meta::{PartitionState, Topic},
+    group::OFFSETS_TOPIC,
+    meta::{Image, NO_LEADER, PartitionState, Topic},
     metrics::DiskMetrics,
     types::{
         NodeId, PartitionIndex, TopicPartition,
@@ -17,7 +18,7 @@ use millrace_engine::{
 };
 use serde_json::{Value, json};
 
-use super::{Viewer, refusal::Result, traffic::Sample};
+use super::{Viewer, health::Findings, refusal::Result, traffic::Sample};
 use crate::{
     limits::CONSOLE_ROWS,
     monitor::{
@@ -52,8 +53,20 @@ pub(super) fn contains(filter: &str) -> impl Fn(&str) -> bool {
     move |name| wanted.is_empty() || name.to_uppercase().contains(&wanted)
 }
 
-fn urgency(counts: &PartitionCounts) -> Reverse<[bool; 3]> {
-    Reverse([counts.offline, counts.under_min_isr, counts.under_replicated].map(|it| it > 0))
+/// A sentence for a list of `things` that lacks some, because a partition of their coordinators'
+/// `topic` has no leader.
+pub(super) fn missing(image: &Image, topic: &str, things: &str) -> Option<String> {
+    let partitions = &image.topic(topic)?.partitions;
+    let (offline, all) =
+        (partitions.iter().filter(|it| it.leader == NO_LEADER).count(), partitions.len());
+    (offline > 0).then(|| {
+        format!("Some {things} may be missing: {topic} lacks {offline} of its {all} leaders.")
+    })
+}
+
+fn urgency(counts: &PartitionCounts, has_finding: bool) -> Reverse<[bool; 4]> {
+    let PartitionCounts { offline, under_min_isr, under_replicated, .. } = *counts;
+    Reverse([offline > 0, has_finding, under_min_isr > 0, under_replicated > 0])
 }
 
 /// There is no viewer only while there is no metadata, and so nothing to list.
@@ -65,7 +78,7 @@ fn sees(viewer: Option<&Viewer>, kind: ResourceType, name: &str) -> bool {
 pub(super) fn topics(
     view: &View<'_>,
     viewer: Option<&Viewer>,
-    sample: Option<&Sample>,
+    (sample, findings): (Option<&Sample>, &Findings),
     filter: &str,
     page: usize,
 ) -> Value {
@@ -77,10 +90,13 @@ pub(super) fn topics(
     let filter = contains(filter);
     let matching = view.topics().filter(|topic| filter(&topic.name));
     let matching = matching.filter(|topic| sees(viewer, ResourceType::Topic, &topic.name));
-    let mut rows: Vec<_> = matching.map(|topic| (topic, count(topic))).collect();
-    rows.lean_sort_by_key(|(topic, counts)| (urgency(counts), topic.name.starts_with("__")));
+    let mut rows: Vec<_> =
+        matching.map(|topic| (topic, count(topic), findings.of(&topic.name, None))).collect();
+    rows.lean_sort_by_key(|(topic, counts, finding)| {
+        (urgency(counts, finding.is_some()), topic.name.starts_with("__"))
+    });
     let (sizes, tiers, rates) = (view.sizes(), view.tier_sizes(), view.collector.rates());
-    paged(&rows, page, |(topic, counts)| {
+    paged(&rows, page, |(topic, counts, finding)| {
         let mut leaders = BTreeMap::<i32, u64>::new();
         topic.partitions.iter().for_each(|it| *leaders.entry(it.leader.0).or_default() += 1);
         let rates = rates.get(&topic.id).copied().unwrap_or_default();
@@ -89,6 +105,7 @@ pub(super) fn topics(
             "partitions": counts.all,
             "replicas": topic.partitions.first().map(|it| it.replicas.len()),
             "leaders": Vec::from_iter(leaders),
+            "finding": finding,
             "offline": counts.offline,
             "underMinIsr": counts.under_min_isr,
             "underReplicated": counts.under_replicated,
@@ -109,7 +126,7 @@ pub(super) fn topics(
 pub(super) fn partitions(
     view: &View<'_>,
     viewer: Option<&Viewer>,
-    sample: Option<&Sample>,
+    (sample, findings): (Option<&Sample>, &Findings),
     name: &str,
     page: usize,
 ) -> Result<Value> {
@@ -139,16 +156,20 @@ pub(super) fn partitions(
         let led = view.collector.tiers().filter(|tier| tier.partition.topic == topic.id);
         remote_sizes.extend(led.map(|tier| (tier.partition.partition.0, tier.remote_bytes)));
     }
-    rows.lean_sort_by_key(|(_, _, counts)| urgency(counts));
+    let finding = |index: &i32| findings.of(name, Some(*index));
+    rows.lean_sort_by_key(|(index, _, counts)| urgency(counts, finding(index).is_some()));
     let ids = |nodes: &[NodeId]| nodes.iter().map(|node| node.0).collect::<Vec<_>>();
     Ok(paged(&rows, page, |(index, state, counts)| {
         let sampled = sample.zip(topic).and_then(|(sample, topic)| sample.log(topic.id, *index));
-        let size_bytes = logs.get(index).map(|log| log.size_bytes);
-        let end = logs.get(index).filter(|_| may_describe).map(|log| log.end.0);
+        // A replica that is out of sync does not know the partition's end.
+        let own = logs.get(index).filter(|_| view.node().is_some_and(|it| state.isr.contains(&it)));
+        let size_bytes = own.map(|log| log.size_bytes);
+        let end = own.filter(|_| may_describe).map(|log| log.end.0);
         let id = topic.map(|it| TopicPartition { topic: it.id, partition: PartitionIndex(*index) });
         let wait = id.filter(|_| counts.offline > 0).and_then(|id| view.status?.election_wait(id));
         json!({
             "index": index,
+            "finding": finding(index),
             "verdict": wait.map(|it| it.text),
             "leader": state.leader.0,
             "epoch": state.leader_epoch.0,
@@ -175,6 +196,8 @@ struct GroupRow<'a> {
     lags: Vec<&'a TopicLag>,
     uncommitted: Vec<&'a (Arc<str>, u64)>,
     stuck: Option<&'a Stuck>,
+    /// The partitions whose lag is unknown.
+    unknown: usize,
 }
 
 impl<'a> GroupRow<'a> {
@@ -184,6 +207,7 @@ impl<'a> GroupRow<'a> {
             lags: group.topics.iter().filter(|it| is_shown(&it.topic)).collect(),
             uncommitted: group.uncommitted.iter().filter(|it| is_shown(&it.0)).collect(),
             stuck: group.stuck.iter().find(|it| is_shown(&it.position.0.0)),
+            unknown: group.unknown.iter().filter(|it| is_shown(it)).count(),
         }
     }
 
@@ -204,7 +228,7 @@ impl<'a> GroupRow<'a> {
     fn urgency(&self) -> Reverse<([bool; 3], Option<u64>)> {
         let lag = self.records().into_iter().chain(self.uncommitted_records());
         let lag = lag.reduce(u64::saturating_add);
-        let is_behind = self.group.used_at.is_some() && lag > Some(0);
+        let is_behind = self.group.used_at.is_some() && (lag > Some(0) || self.unknown > 0);
         Reverse(([self.group.is_stalled, self.stuck.is_some(), is_behind], lag))
     }
 }
@@ -255,10 +279,14 @@ pub(super) fn groups(
             "topics": Vec::from_iter(topics.iter().take(TOPICS_PER_GROUP)),
             "topicCount": topics.len(),
             "lagRecords": row.records(),
+            "unknown": row.unknown,
+            "unmeasured": lags.iter().map(|it| it.unmeasured).sum::<usize>(),
+            "ageSeconds": group.measured_at.map(|it| it.elapsed().as_secs()),
             "uncommittedRecords": row.uncommitted_records(),
             "lagSeconds": lags.iter().filter_map(|it| it.seconds).reduce(f64::max),
         })
     });
+    table["missing"] = view.image.and_then(|it| missing(it, OFFSETS_TOPIC, "groups")).into();
     table["isComplete"] = measurement.is_of_cluster.into();
     table["ageSeconds"] = measurement.time.elapsed().as_secs().into();
     table

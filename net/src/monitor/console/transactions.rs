@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, HashSet, btree_map::Entry};
 
 use millrace_engine::{
     acl::{Operation, ResourceType},
+    txn::TRANSACTION_STATE_TOPIC,
     types::{NodeId, lean::LeanSort},
 };
 use serde_json::{Value, json};
@@ -11,7 +12,7 @@ use serde_json::{Value, json};
 use super::{
     Viewer,
     refusal::{Result, explain},
-    tables::{page_of, table},
+    tables::{missing, page_of, table},
 };
 use crate::{
     client::admin::{Admin, TransactionDescription, TransactionFilter},
@@ -70,7 +71,8 @@ pub(super) fn open(admin: &mut Admin, viewer: &Viewer, page: usize) -> Result<Va
     open.lean_sort_by_key(|it| it.start_time_ms);
     let total = ids.len() - (shown.len() - open.len());
     let mut json = table(total, page, open.iter().map(|it| row(it, viewer)).collect());
-    json["problems"] = failed.into_values().collect();
+    let missing = missing(viewer.image(), TRANSACTION_STATE_TOPIC, "transactions");
+    json["problems"] = failed.into_values().chain(missing).collect();
     Ok(json)
 }
 

@@ -33,6 +33,9 @@ pub(in crate::monitor) struct GroupLag {
     /// For each topic, the records of the assigned partitions that have no committed offset. They
     /// are counted only for the console.
     pub(in crate::monitor) uncommitted: Vec<(Arc<str>, u64)>,
+    /// The topic of each partition whose lag is unknown, or only known from an earlier end.
+    pub(in crate::monitor) unknown: Vec<Arc<str>>,
+    pub(in crate::monitor) measured_at: Option<Instant>,
     /// The start of the last measurement that has found it in use.
     pub(in crate::monitor) used_at: Option<Instant>,
 }
@@ -88,7 +91,7 @@ impl Tracked {
             used_at,
         };
         let members = Members { count: Some(0), ..Members::default() };
-        group.publish(&members, Vec::new(), Vec::new(), false);
+        group.publish(&members, Vec::new(), Vec::new(), Vec::new(), false);
         group
     }
 
@@ -160,6 +163,7 @@ impl Tracked {
         members: &Members,
         topics: Vec<TopicLag>,
         uncommitted: Vec<(Arc<str>, u64)>,
+        unknown: Vec<Arc<str>>,
         is_stalled: bool,
     ) {
         let waiting = self.samples.waiting().filter(|it| members.assigned.contains(&it.0));
@@ -176,6 +180,8 @@ impl Tracked {
             is_stalled,
             stuck,
             uncommitted,
+            unknown,
+            measured_at: self.measured_at,
             used_at,
         }));
     }

@@ -78,8 +78,9 @@ impl<'a> Round<'a> {
         for (members, group, progress) in read.into_iter().take_while(|_| goes_on()) {
             let (topics, samples) = self.topics(&progress, group.samples());
             let retained = self.retained(uncommitted(&members, &progress), &starts);
+            let unknown = self.unknown(&members, &progress);
             group.note_progress(&progress, samples, self.start);
-            group.publish(&members, topics, retained, !progress.stalls().is_empty());
+            group.publish(&members, topics, retained, unknown, !progress.stalls().is_empty());
             cost += LAG_PAUSE_PER_OFFSET.mul_f64(progress.offsets().len() as f64);
         }
         Ok(cost + LAG_PAUSE_PER_LOOKUP * self.sampler.take_lookups())
@@ -127,6 +128,16 @@ impl<'a> Round<'a> {
             }
         }
         topics.into_iter().collect()
+    }
+
+    /// The topic of each partition whose lag could not be measured.
+    fn unknown(&self, members: &Members, progress: &GroupProgress) -> Vec<Arc<str>> {
+        let committed = progress.offsets().iter().filter(|it| it.1.offset >= 0).map(|it| it.0);
+        let committed =
+            committed.filter(|key| progress.lag(key, self.ends.get(*key).copied()).is_none());
+        let fresh = uncommitted(members, progress)
+            .filter(|key| self.is_for_console && !self.ends.contains_key(*key));
+        committed.chain(fresh).chain(progress.errors().keys()).map(|key| key.0.clone()).collect()
     }
 
     fn members(&mut self, group: &Tracked) -> Members {

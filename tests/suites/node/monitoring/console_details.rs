@@ -39,17 +39,17 @@ fn one_node_shows_settings_traffic_and_reassignments_of_the_whole_cluster() {
     for _ in 0..40 {
         producer.send_and_wait(&record("far", 0, &[7; 100_000])).expect("stored");
     }
-    let has_traffic = |point: &Value| {
-        let rates =
-            point["nodes"].as_array().expect("nodes").iter().map(|it| (it[1] != 0.0, it[2] != 0.0));
-        rates.eq([(false, false), (true, true), (false, false)])
+    let has_traffic = |node: &Value| {
+        node["points"].as_array().expect("points").iter().any(|it| it[1] != 0.0 && it[2] != 0.0)
     };
     let mut sent = 40_u64;
     eventually("two samples differ", || {
         producer.send_and_wait(&record("far", 0, b"a")).expect("stored");
         sent += 1;
         let traffic = listener.ask("traffic");
-        traffic["points"].as_array().expect("points").iter().any(has_traffic).then_some(())
+        let nodes = traffic["nodes"].as_array().expect("nodes").iter().map(has_traffic);
+        let has_rate = sampled_row("topics?name=far")["cluster"]["recordsIn"].as_f64() > Some(0.0);
+        (nodes.eq([false, true, false]) && has_rate).then_some(())
     });
     eventually("a sample has all records", || {
         (sampled_row("partitions?name=far")["endOffset"] == sent).then_some(())

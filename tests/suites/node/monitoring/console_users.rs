@@ -160,7 +160,7 @@ fn a_user_who_may_only_read_a_topic_sees_it_and_nothing_else() {
     node.allow("Read --group own");
     let download = |topic: &str| format!("download?name={topic}&partition=0&offset=0&part=value");
     assert_eq!(node.ask("ops", &download("open")), (200, "for all".to_owned()));
-    assert_eq!(node.ask("ops", "overview").1, r#"{"restrictedUser":"ops"}"#);
+    assert_eq!(node.ask("ops", "overview").1, r#"{"isLastKnown":false,"restrictedUser":"ops"}"#);
     eventually("both groups are measured", || {
         let text = node.ask("admin", "groups").1;
         (text.contains("foreign") && text.contains("secret")).then_some(())
@@ -176,6 +176,7 @@ fn a_user_who_may_only_read_a_topic_sees_it_and_nothing_else() {
         "partitions?name=missing",
         "group?name=foreign",
         "traffic",
+        "health",
         "reassignments",
         "acls",
         "subscriptions",

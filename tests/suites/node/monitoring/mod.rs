@@ -5,6 +5,7 @@ mod client_metrics;
 mod cluster;
 mod console;
 mod console_details;
+mod console_health;
 mod console_records;
 mod console_search;
 mod console_users;

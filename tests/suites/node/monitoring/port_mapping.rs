@@ -8,6 +8,7 @@ use millrace_tests::{
     pki::Authority,
     port::free_ports,
 };
+use serde_json::json;
 
 use super::{LISTENER, Listener, QUICK_LAG, RECORDS, commit};
 use crate::access::security_tools::words;
@@ -35,6 +36,7 @@ fn assert_monitors_itself(protocol: &str, settings: &[(&str, &str)]) {
     listener.wait_for(r#"millrace_group_lag_records{group="g",topic="t"}"#, Some(2.0));
     eventually("an age", || listener.value(r#"millrace_group_lag_seconds{group="g",topic="t"}"#));
     listener.ask_until("group?name=g", |it| it["lag"] == 2);
+    listener.ask_until("health", |it| it["failure"].is_null() && it["problems"] == json!([]));
     listener.ask_until("records?name=t&ranges=1:0:1", |it| it["records"][0]["offset"] == 0);
 }
 

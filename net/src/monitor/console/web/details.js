@@ -39,13 +39,16 @@ export function drawGroup(group) {
   const kind = type === "consumer" ? null : `A ${type} group. `;
   const missing = isShare ? "There is no start offset" : "No offset is committed";
   const how = assignor ? `, assigned by ${visible(assignor)}` : "";
-  const behind = lag === null ? null : [" The lag is ", html("b", {}, plural(lag, "record")), "."];
+  const least = group.unknown > 0 ? "at least " : "";
+  const behind =
+    lag === null ? null : [" The lag is ", html("b", {}, least + plural(lag, "record")), "."];
+  const gaps = least ? ` The lag of ${plural(group.unknown, "partition")} is unknown.` : null;
   const facts = `${state} with ${plural(members.total, "member")}${how}, on node ${coordinator}.`;
   const most = group.uncommittedRecords;
   const unknown =
     ` ${missing} for ${plural(uncommitted, "assigned partition")}, whose lag is` +
-    ` ${most === null ? "unknown" : `${most > 0 ? "up to " : ""}${plural(most, "record")}`}.`;
-  show("group-claim", kind, facts, behind, uncommitted > 0 ? unknown : null);
+    ` ${most > 0 ? "up to " : ""}${plural(most, "record")}.`;
+  show("group-claim", kind, facts, behind, gaps, uncommitted > 0 ? unknown : null);
   const stalled = partitions.rows.filter((it) => it.stall !== null);
   const stall = (it) => `Delivery is stalled in ${it.topic}-${it.partition}: ${it.stall}.`;
   note("group-stall", stalled.map(stall).join("\n"));

@@ -1,7 +1,7 @@
 // The diagnosis that `millrace cluster health` also prints, and the states of nodes and partitions.
 /* global document, location */
 
-import { escaped } from "./contents.js";
+import { visible } from "./contents.js";
 import { html, note, show, span } from "./dom.js";
 import { link } from "./parts.js";
 import { age, count, plural } from "./units.js";
@@ -97,14 +97,14 @@ export function setHeadline(text) {
 
 /** @type {(text: string) => Child} */
 const withCode = (text) =>
-  escaped(text, true).split("`").map((part, at) => (at % 2 ? html("code", {}, part) : part));
+  visible(text).split("`").map((part, at) => (at % 2 ? html("code", {}, part) : part));
 
 /** @type {(problem: Problem) => Child} */
 const problemItem = ({ message, advice, topics }) =>
   html(
     "article",
     { class: "problem" },
-    html("h3", {}, escaped(message, true)),
+    html("h3", {}, visible(message)),
     html("p", {}, html("b", {}, "What to do: "), withCode(advice)),
     html("nav", {}, topics.map((topic) => link("topic", topic))),
   );

@@ -2,18 +2,22 @@
 
 import { trend } from "./charts.js";
 import { show, span } from "./dom.js";
+import { partitionState } from "./health.js";
 import { bar, chip, colour, link, name, pager, recordLink, some, table } from "./parts.js";
 import { withUncommitted } from "./parts.js";
 import { shardLink } from "./shards.js";
-import { NONE, age, bytes, count, rate } from "./units.js";
+import { NONE, age, atLeast, bytes, count, rate } from "./units.js";
 
 /** @typedef {import("./parts.js").Page} Page */
 
 const TREND_POINTS = 90;
 
+/** A lag that was measured longer ago is shown with its age. */
+const OLD_SECONDS = 15;
+
 /**
  * The last values of the lag of each group that is shown.
- * @type {Map<string, number[]>}
+ * @type {Map<string, (number | null)[]>}
  */
 let trends = new Map();
 
@@ -26,13 +30,16 @@ function groupState({ isStalled, stuck, state }) {
   return offset === null ? text : recordLink(topic, partition, offset, text);
 }
 
-/** @type {(groups: Page & {isComplete: boolean, ageSeconds: number} | null) => void} */
+/** @type {(groups: Page & Record<string, any> | null) => void} */
 export function drawGroups(groups) {
   if (groups === null) {
     show("groups");
     return show("groups-pages", span("", "This node does not measure consumer lag."));
   }
-  const history = (group) => [...(trends.get(group.id) ?? []), group.lagRecords ?? 0];
+  const isOld = (group) => group.ageSeconds > OLD_SECONDS;
+  const measured = (group) => (isOld(group) ? span("soft", `${age(group.ageSeconds)} ago: `) : null);
+  const latest = (group) => (isOld(group) || group.unknown > 0 ? null : group.lagRecords);
+  const history = (group) => [...(trends.get(group.id) ?? []), latest(group)];
   trends = new Map(groups.rows.map((group) => [group.id, history(group).slice(-TREND_POINTS)]));
   table("groups", [
     ["Group", (it) => link("group", it.id), "left"],
@@ -42,26 +49,19 @@ export function drawGroups(groups) {
     ["Coordinator", (it) => ((it.coordinator ?? -1) < 0 ? NONE : chip(it.coordinator)), "left"],
     ["Members", (it) => count(it.members)],
     ["Trend", (it) => trend(trends.get(it.id))],
-    ["Lag, records", (it) => span("lag", withUncommitted(count(it.lagRecords), it))],
-    ["Lag, time", (it) => age(it.lagSeconds)],
+    ["Lag, records", (it) => [measured(it), span("lag", withUncommitted(count(it.lagRecords), it))]],
+    ["Lag, time", (it) => atLeast(age(it.lagSeconds), it.unknown + it.unmeasured)],
   ], groups.rows);
-  let note = groups.total === 0 ? "No groups." : "";
-  if (groups.rows.some((it) => it.stuck)) note = "Select “Stuck” to see the group's next record.";
-  if (!groups.isComplete) note = "Looking for groups on all nodes…";
-  if (groups.ageSeconds > 15) note = `Lag was last measured ${age(groups.ageSeconds)} ago.`;
-  pager("groups", groups, note);
-}
-
-/**
- * The state of a topic, with counts, or of one partition.
- * @type {(row: any) => import("./dom.js").Child}
- */
-function health(row) {
-  const number = (value) => ("partitions" in row ? `${count(value)} ` : "");
-  if (row.offline > 0) return span("bad", `${number(row.offline)}offline`);
-  if (row.underMinIsr > 0) return span("bad", `${number(row.underMinIsr)}below min ISR`);
-  if (row.underReplicated > 0) return span("bad", `${number(row.underReplicated)}under-replicated`);
-  return row.reassigning > 0 ? `${number(row.reassigning)}reassigning` : span("good", "in sync");
+  const isWhole = groups.isComplete && groups.missing === null;
+  const notes = [
+    groups.total === 0 && isWhole && "No groups.",
+    groups.missing,
+    !groups.isComplete && "Looking for groups on all nodes…",
+    groups.ageSeconds > OLD_SECONDS && `Lag was last measured ${age(groups.ageSeconds)} ago.`,
+    groups.rows.some((it) => it.unknown > 0) && "“≥” marks a lag with unknown partitions.",
+    groups.rows.some((it) => it.stuck) && "Select “Stuck” to see the group's next record.",
+  ];
+  pager("groups", groups, notes.filter(Boolean).join(" "));
 }
 
 /**
@@ -86,8 +86,8 @@ export function drawTopics(topics) {
   const size = isTiered ? "Local size" : "Size";
   const remote = isTiered ? [["Remote size", remoteSize]] : [];
   const ofCluster = [
-    ["Records/s", (it) => count(it.cluster.recordsIn)],
-    ["Produced", (it) => rate(it.cluster.bytesIn)],
+    ["Records/s", (it) => atLeast(count(it.cluster.recordsIn), it.cluster.unknown)],
+    ["Produced", (it) => atLeast(rate(it.cluster.bytesIn), it.cluster.unknown)],
     [size, (it) => bytes(it.cluster.sizeBytes)],
     ...remote,
     ["Fetched here", (it) => rate(it.bytesOut)],
@@ -100,7 +100,7 @@ export function drawTopics(topics) {
   ];
   table("topics", [
     ["Topic", (it) => link("topic", it.name), "left"],
-    ["State", health, "left"],
+    ["State", partitionState, "left"],
     ["Leaders", leaders, "left"],
     ["Partitions", (it) => count(it.partitions)],
     ["Replicas", (it) => count(it.replicas)],
@@ -118,7 +118,7 @@ export function drawPartitions(partitions) {
   const isTiered = partitions.rows.some((it) => it.remote);
   table("partitions", [
     ["Partition", (it) => String(it.index), "left"],
-    ["State", health, "left"],
+    ["State", partitionState, "left"],
     ["Leader", (it) => (it.leader < 0 ? noLeader(it.verdict) : chip(it.leader)), "left"],
     ["Replicas", (it) => it.replicas.map((node) => chip(node, it.isr.includes(node))), "left"],
     ["ISR", (it) => it.isr.map((node) => chip(node)), "left"],

@@ -3,7 +3,7 @@
 import { address, href, remember } from "./address.js";
 import { visible } from "./contents.js";
 import { html, show, span } from "./dom.js";
-import { NONE, count } from "./units.js";
+import { NONE, atLeast, count } from "./units.js";
 
 /** @typedef {import("./dom.js").Child} Child */
 /** @typedef {{total: number, page: number, pageSize: number, rows: any[]}} Page */
@@ -104,10 +104,12 @@ export const recordLink = (topic, partition, offset, text) =>
 
 /**
  * The `lag` of a row, and the records of its partitions without a commit. A consumer that begins
- * at the end does not read those, so they are an upper bound.
- * @type {(lag: Child, row: {uncommittedRecords: number | null}) => Child}
+ * at the end does not read those, so they are an upper bound. There is none if the lag of some
+ * partitions is `unknown`.
+ * @type {(lag: string, row: {uncommittedRecords: number | null, unknown: number}) => Child}
  */
-export function withUncommitted(lag, { uncommittedRecords }) {
+export function withUncommitted(lag, { uncommittedRecords, unknown }) {
+  if (unknown > 0) return lag === NONE ? "unknown" : atLeast(lag, unknown);
   if (uncommittedRecords === null || (uncommittedRecords === 0 && lag !== NONE)) return lag;
   const more = `${uncommittedRecords > 0 ? "up to " : ""}${count(uncommittedRecords)}`;
   return lag === NONE ? more : [lag, ` + ${more}`];
