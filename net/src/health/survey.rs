@@ -60,6 +60,7 @@ pub struct Surveyor {
     config: ClientConfig,
     security: ClientSecurity,
     routes: HashMap<String, String>,
+    waits_for_election: bool,
 }
 
 impl Surveyor {
@@ -68,12 +69,13 @@ impl Surveyor {
         (config.request_timeout_ms, config.connection_setup_timeout_ms) = (timeout_ms, timeout_ms);
         // Kafka names a random broker for admin requests, so there must be time for a second one.
         config.default_api_timeout_ms = timeout_ms.saturating_mul(2);
-        Self { config, security, routes: HashMap::new() }
+        Self { config, security, routes: HashMap::new(), waits_for_election: true }
     }
 
-    /// See [`Links::with_routes`].
-    pub(crate) fn with_routes(self, routes: HashMap<String, String>) -> Self {
-        Self { routes, ..self }
+    /// A broker reaches itself by [`Links::with_routes`]. It waits for no election, because it
+    /// notices the end of one, and takes another survey then.
+    pub(crate) fn inside_broker(self, routes: HashMap<String, String>) -> Self {
+        Self { routes, waits_for_election: false, ..self }
     }
 
     /// Fails if no broker describes the cluster, or if a login or a permission is missing.
@@ -82,7 +84,10 @@ impl Surveyor {
         let (cluster, mut gaps) = (admin.describe_cluster()?, Vec::new());
         let fenced = if_supported(admin.fenced_brokers()).transpose()?.unwrap_or_default();
         let settings = admin.describe_configs(&Resource::AllBrokers, None)?;
-        let quorum = if_supported(admin.describe_quorum_without_leader());
+        let quorum = if_supported(match self.waits_for_election {
+            true => admin.describe_quorum_without_leader(),
+            false => admin.describe_quorum_now(),
+        });
         let has_leader = has_controller(quorum.as_ref());
         let quorum = quorum.map(unless_denied).transpose()?;
         // Kafka's brokers forward this request to the controller.

@@ -59,7 +59,7 @@ impl OwnClient {
     /// As [`OwnClient::links`], for the checks of the cluster's health.
     pub(super) fn surveyor(&self, client_id: &str, timeout_ms: u64) -> Surveyor {
         Surveyor::new(self.config(client_id), self.security.clone(), timeout_ms)
-            .with_routes(self.routes())
+            .inside_broker(self.routes())
     }
 
     fn config(&self, client_id: &str) -> ClientConfig {

@@ -90,6 +90,22 @@ impl Admin {
         }
     }
 
+    /// As [`Admin::describe_quorum_without_leader`], but it does not wait for an election.
+    ///
+    /// # Errors
+    /// If no broker responds or the request is rejected.
+    pub fn describe_quorum_now(&mut self) -> Result<Quorum> {
+        self.call(|links, deadline| {
+            let response = links.call_any(&request(), deadline)?;
+            match read(&response) {
+                Err(it) if has_no_leader(&it) => {
+                    Ok(Quorum { leader_id: -1, ..members(&response)? })
+                }
+                outcome => outcome,
+            }
+        })
+    }
+
     /// Asks the controller listeners in `config.bootstrap_servers` for the cluster ID and the
     /// quorum, without any broker (KIP-919). `on_long_retry` is as in [`Admin::on_long_retry`].
     ///

@@ -36,9 +36,9 @@ fn start_with_lag() -> (Cluster, [Listener; 3]) {
     cluster.create_topic("thin", &[&[1], &[3], &[3]], &[]);
     let producer = producer(&cluster.bootstrap(), &[("acks", "all"), ("linger.ms", "0")]);
     for partition in (0..3).cycle().take(300) {
-        producer.send(&record("thin", partition, b"a")).expect("queued");
+        producer.send(&record("thin", partition, b"a"), None).expect("queued");
     }
-    producer.flush().expect("stored");
+    producer.flush();
     commit(&mut cluster.admin(), "billing", "thin", &[0, 0, 0]);
     cluster.wait_for("__consumer_offsets", "it has all replicas", |it| it.isr.len() == 3);
     (cluster, listeners)
