@@ -25,7 +25,7 @@ use crate::{
     },
     wire::{
         audit_backlog, clocks, limit_use, load, log_faults, queues, set_aside, slow_disks,
-        tier_status, typed::TaggedFields,
+        tier_status, traffic, typed::TaggedFields,
     },
 };
 
@@ -49,6 +49,10 @@ pub(in crate::handler) async fn describe_log_dirs(
         return filled!(DescribeLogDirsResponse {
             unknown_tagged_fields: fields.unwrap_or_default()
         });
+    }
+    if traffic::TAG.is_in(&request.unknown_tagged_fields) {
+        let fields = traffic::encode(&broker.loads.recent_traffic());
+        return filled!(DescribeLogDirsResponse { unknown_tagged_fields: fields });
     }
     let wanted: Wanted<'_> = request.topics.as_ref().map(|topics| {
         let named = topics.iter().flat_map(|topic| {

@@ -7,14 +7,17 @@
 //! | `overview`, `shards`, `tables`, `metadata`, `schemas` | answers from this node's own state |
 //! | `workers` | the threads that ask the cluster |
 //! | `records`, `group`, `transactions`, `traffic` | answers that need those threads |
+//! | `health`, `periodic` | the shared diagnosis, and results that are renewed in the background |
 //!
 //! Names and records reach the page only as JSON strings, and the scripts only set them as text.
 
 mod access;
 mod files;
 mod group;
+mod health;
 mod metadata;
 mod overview;
+mod periodic;
 mod records;
 mod refusal;
 mod schemas;
@@ -33,6 +36,7 @@ use serde_json::Value;
 pub(super) use self::viewer::Viewer;
 use self::{
     access::Access,
+    health::HealthWatch,
     refusal::{Refusal, Result},
     traffic::TrafficWatch,
     workers::Workers,
@@ -65,6 +69,7 @@ pub(super) struct Console {
     is_broker: bool,
     /// It is set once the node serves clients. The error says why it cannot be a client itself.
     workers: OnceLock<std::result::Result<Workers, String>>,
+    health: HealthWatch,
     traffic: TrafficWatch,
     registry: OnceLock<Browser>,
 }
@@ -79,6 +84,7 @@ impl Console {
             shows_records: config.console_shows_records(),
             is_broker: config.cluster.is_broker,
             workers: OnceLock::new(),
+            health: HealthWatch::default(),
             traffic: TrafficWatch::default(),
             registry: OnceLock::new(),
         }
@@ -122,6 +128,7 @@ impl Console {
 
     /// The node serves clients, and can be one.
     pub(super) fn connect(&self, client: OwnClient) {
+        self.health.connect(&client);
         self.workers.get_or_init(|| Ok(Workers::new(client)));
     }
 
@@ -158,14 +165,21 @@ impl Console {
         if let Some(file) = files::find(request.path()) {
             return Ok(file.into());
         }
+        // The groups are then ready when their view is opened.
+        if let Some(lag) = view.lag {
+            lag.watch_cluster();
+        }
         let (name, page) = name_and_page(request);
         let sample = self.traffic.latest();
-        let (sample, user) = (sample.as_deref(), viewer.as_ref());
+        let findings = self.health.findings(viewer.as_ref());
+        let (known, user) = ((sample.as_deref(), &*findings), viewer.as_ref());
         let json = match request.path() {
             "/console/overview" => overview::of(view, user),
-            "/console/topics" => tables::topics(view, user, sample, &name, page),
-            "/console/partitions" => tables::partitions(view, user, sample, &name, page)?,
-            "/console/groups" => tables::groups(view, user, &name, page),
+            "/console/topics" => tables::topics(view, user, known, &name, page),
+            "/console/partitions" => tables::partitions(view, user, known, &name, page)?,
+            "/console/groups" => {
+                tables::groups(view, user, &name, &request.parameter("topic"), page)
+            }
             _ => return self.route_details(request, view, viewer),
         };
         Ok(as_response(Ok(json)).into())
@@ -208,13 +222,20 @@ impl Console {
                     page,
                 ))
             }
+            "/console/health" => {
+                let viewer = admitted()?;
+                viewer.require_cluster()?;
+                self.workers().and_then(|_| self.health.watch(view, &viewer))
+            }
             "/console/traffic" => {
                 Ok(self.traffic.watch(admitted()?.require_cluster()?.image(), self.workers().ok()))
             }
             GROUP => {
                 let viewer = admitted()?;
                 let pages = (page, request.parameter("memberPage").parse().unwrap_or(0));
-                return self.later(move |admin| group::describe(admin, &viewer, &name, pages));
+                let lag = view.lag.and_then(|it| it.group(&name));
+                return self
+                    .later(move |it| group::describe(it, &viewer, &name, lag.as_deref(), pages));
             }
             TRANSACTIONS => {
                 let viewer = admitted()?;
