@@ -10,6 +10,7 @@
 //! [`DecodeError`] means that the connection is to be closed, as Kafka does.
 
 pub mod api_versions;
+pub mod audit_backlog;
 pub mod clocks;
 pub mod coverage;
 mod cursor;
@@ -41,6 +42,7 @@ pub mod slow_disks;
 pub(crate) mod tag;
 pub mod testing;
 pub mod tier_status;
+pub mod traffic;
 pub mod typed;
 mod versions;
 

@@ -8,6 +8,7 @@
 //! | `workers` | the threads that ask the cluster |
 //! | `records`, `group`, `transactions`, `traffic` | answers that need those threads |
 //! | `changes` | previews and changes, as the signed-in user |
+//! | `health`, `periodic` | the shared diagnosis, and results that are renewed in the background |
 //!
 //! Names and records reach the page only as JSON strings, and the scripts only set them as text.
 
@@ -15,8 +16,10 @@ mod access;
 mod changes;
 mod files;
 mod group;
+mod health;
 mod metadata;
 mod overview;
+mod periodic;
 mod records;
 mod refusal;
 mod schemas;
@@ -39,6 +42,7 @@ pub(super) use self::viewer::Viewer;
 use self::{
     access::Access,
     changes::{APPLY, Changes, PREVIEW},
+    health::HealthWatch,
     refusal::{Refusal, Result},
     traffic::TrafficWatch,
     workers::Workers,
@@ -75,6 +79,7 @@ pub(super) struct Console {
     /// It is set once the node serves clients. The error says why it cannot be a client itself.
     workers: OnceLock<std::result::Result<Workers, String>>,
     changes: Changes,
+    health: HealthWatch,
     traffic: TrafficWatch,
     registry: OnceLock<Browser>,
 }
@@ -96,6 +101,7 @@ impl Console {
             shows_records: config.console_shows_records(),
             is_broker: config.cluster.is_broker,
             workers: OnceLock::new(),
+            health: HealthWatch::default(),
             traffic: TrafficWatch::default(),
             registry: OnceLock::new(),
         })
@@ -158,6 +164,7 @@ impl Console {
     /// The node's `shards` serve clients at `addresses`, and it can be a client itself.
     pub(super) fn connect(&self, client: OwnClient, addresses: &[SocketAddr], shards: usize) {
         self.changes.connect(&client, addresses, shards);
+        self.health.connect(&client);
         self.workers.get_or_init(|| Ok(Workers::new(client, CONSOLE_WORKERS, CONSOLE_QUEUE)));
     }
 
@@ -200,11 +207,12 @@ impl Console {
         }
         let (name, page) = name_and_page(request);
         let sample = self.traffic.latest();
-        let (sample, user) = (sample.as_deref(), viewer.as_ref());
+        let findings = self.health.findings(viewer.as_ref());
+        let (known, user) = ((sample.as_deref(), &*findings), viewer.as_ref());
         let json = match request.path() {
             "/console/overview" => overview::of(view, user),
-            "/console/topics" => tables::topics(view, user, sample, &name, page),
-            "/console/partitions" => tables::partitions(view, user, sample, &name, page)?,
+            "/console/topics" => tables::topics(view, user, known, &name, page),
+            "/console/partitions" => tables::partitions(view, user, known, &name, page)?,
             "/console/groups" => {
                 tables::groups(view, user, &name, &request.parameter("topic"), page)
             }
@@ -254,6 +262,11 @@ impl Console {
                     sample.as_deref(),
                     page,
                 ))
+            }
+            "/console/health" => {
+                let viewer = admitted()?;
+                viewer.require_cluster()?;
+                self.workers().and_then(|_| self.health.watch(view, &viewer))
             }
             "/console/traffic" => {
                 Ok(self.traffic.watch(admitted()?.require_cluster()?.image(), self.workers().ok()))

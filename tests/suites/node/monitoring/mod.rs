@@ -6,6 +6,7 @@ mod cluster;
 mod console;
 mod console_details;
 mod console_groups;
+mod console_health;
 mod console_records;
 mod console_search;
 mod console_users;
