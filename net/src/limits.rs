@@ -508,6 +508,24 @@ pub(crate) const HTTP_LOGIN_PAUSE: Duration = Duration::from_millis(100);
 /// The wrong passwords of all users at one address within this many such pauses.
 pub(crate) const HTTP_LOGIN_FAILURES: u32 = 10;
 
+/// How long a change waits for the latest metadata, from which its audit event takes the old values.
+pub(crate) const AUDIT_METADATA_WAIT_MS: i32 = 1_000;
+
+/// A request's audit event reads no further group's old offsets once it has this many.
+pub(crate) const AUDIT_OLD_OFFSETS: usize = 100_000;
+
+/// The resources of one audit event. A request with more has several events.
+pub(crate) const AUDIT_EVENT_RESOURCES: usize = 20_000;
+
+/// The failed resources that a request's audit event lists. The others are counted.
+pub(crate) const AUDIT_FAILED_RESOURCES: usize = 100;
+
+/// A connection's commit from outside a group is routine for this long after its previous one.
+pub(crate) const AUDIT_COMMIT_MEMORY: Duration = Duration::from_mins(10);
+
+/// The groups for which a connection remembers such commits.
+pub(crate) const AUDIT_COMMITTED_GROUPS: usize = 10_000;
+
 /// The characters of a name or a reason that an audit line shows.
 pub(crate) const AUDIT_TEXT_CHARS: usize = 300;
 

@@ -1,11 +1,12 @@
 //! Request handlers: they turn Kafka requests into shard and metadata calls, and build responses.
 //!
 //! `table` has one row per API, with its permission, memory cost and function. `authorize` applies
-//! the permission, `api` holds the functions, and `shared` the machinery that they share. Imports
-//! go in that order only. `controller` has the few APIs of the controller listener. A handler never
-//! panics on what a client sent.
+//! the permission, `audit` lists the changes, `api` holds the functions, and `shared` the machinery
+//! that they share. Imports go in that order only. `controller` has the few APIs of the controller
+//! listener. A handler never panics on what a client sent.
 
 mod api;
+mod audit;
 mod authorize;
 mod controller;
 mod row;
@@ -79,7 +80,7 @@ pub(crate) async fn run(
     };
     let mut run = pin!(quota.measure(broker.shard.env(), run.as_mut()));
     match row.effect {
-        Effect::Changes => run.await,
+        Effect::Traffic | Effect::Administers => run.await,
         Effect::Reads => match race(run.as_mut(), closed.wait()).await {
             Some(answer) => answer,
             // At a stop, all who wait for other members are sent away, and are to hear of it.

@@ -1,6 +1,6 @@
 //! A row of the table of APIs, and how a typed request is decoded, authorized and answered.
 
-use std::pin::Pin;
+use std::pin::{Pin, pin};
 
 use millrace_engine::{
     io::{
@@ -13,7 +13,12 @@ use millrace_engine::{
 use super::{
     Broker, Peer, Permission,
     authorize::{self, Rule},
-    shared::{Context, call::Call, wide_responses::on_pool},
+    shared::{
+        Context,
+        audit::{Audited, audited},
+        call::Call,
+        wide_responses::on_pool,
+    },
 };
 use crate::limits;
 use crate::wire::{
@@ -53,8 +58,11 @@ impl Kind {
 pub enum Effect {
     /// Nothing that anybody misses when its connection ends.
     Reads,
-    /// It may change something. Once begun, it goes on whether its client is there or not.
-    Changes,
+    /// The work of producers and consumers, which the audit log leaves out. Once begun, it goes on
+    /// whether its client is there or not.
+    Traffic,
+    /// An administrative change, which also goes on. Its request needs an audit rule.
+    Administers,
 }
 
 // Whatever of such a request could be read fits.
@@ -108,11 +116,45 @@ where
         Err(denial) => return encode(&call, *denial),
     };
     let response = handler(call.context(), request).await;
-    let mut response = admitted.complete(&call, response);
-    let Some(_memory) = call.broker.wide_responses.admit_to_pool(response.unencoded_bytes()) else {
-        return encode(&call, response);
+    respond(&call, admitted.complete(&call, response)).await
+}
+
+/// As [`typed_call`], and records the changes. The guard records a request that is denied whole.
+pub(super) async fn audited_call<Q, R>(
+    call: Call<'_>,
+    factor: usize,
+    handler: impl AsyncFnOnce(Context<'_>, Q) -> R,
+) -> Option<Chain>
+where
+    Q: Owned + Rule<R> + Audited<R>,
+    R: Message + Throttled + ErrorCodes + Unencoded + Send + 'static,
+{
+    let (mut request, _permit) = decode::<Q>(&call, factor).await?;
+    let whole = request.is_change(call.broker).then(|| Box::new(request.clone()));
+    let admitted = match authorize::screen(&call, &mut request) {
+        Ok(admitted) => admitted,
+        Err(denial) => return encode(&call, *denial),
     };
-    account(&call, &mut response);
+    let whole = whole.filter(|_| request.is_change(call.broker));
+    let change = whole.map(|whole| (whole, request.reads(&call.broker.image())));
+    let serve = pin!(async { admitted.complete(&call, handler(call.context(), request).await) });
+    let response = match change {
+        // The box keeps the future of a member's commit small.
+        Some((whole, reads)) => Box::pin(audited(&call, &*whole, reads, serve)).await,
+        None => serve.await,
+    };
+    respond(&call, response).await
+}
+
+/// Encodes a response, on the compute pool if it is wide.
+async fn respond<R>(call: &Call<'_>, mut response: R) -> Option<Chain>
+where
+    R: Message + Throttled + ErrorCodes + Unencoded + Send + 'static,
+{
+    let Some(_memory) = call.broker.wide_responses.admit_to_pool(response.unencoded_bytes()) else {
+        return encode(call, response);
+    };
+    account(call, &mut response);
     let (version, correlation_id) = (call.header.version, call.header.correlation_id);
     let work = move || {
         Encoder::for_answers(Pool::new(0)).response(version, correlation_id, &response).ok()

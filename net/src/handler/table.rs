@@ -1,6 +1,6 @@
 //! The table of APIs: how each is ordered in its connection, what it may cost, who may call it, and
-//! its handler. A row without a permission, or a typed request without an ACL rule, does not
-//! compile.
+//! its handler. A row does not compile without a permission and an effect, nor a typed request
+//! without an ACL rule, nor an administrative one without an audit rule.
 
 use super::{
     Operation::{
@@ -10,7 +10,7 @@ use super::{
     Permission::{Anyone, Authenticated, To},
     Resource::{Cluster, Group, Topic, TransactionalId},
     api,
-    row::{Effect, Kind, Row, converting_call, typed_call, waiting_call},
+    row::{Effect, Kind, Row, audited_call, converting_call, typed_call, waiting_call},
 };
 use crate::wire::typed::{
     share_acknowledge::ShareAcknowledgeRequest, share_fetch::ShareFetchRequest,
@@ -21,7 +21,13 @@ use crate::{
 };
 
 macro_rules! typed_row {
-    ($key:ident, $permission:expr, $effect:ident, $factor:literal, $handler:path) => {
+    ($key:ident, $permission:expr, Reads, $($rest:tt)*) => {
+        typed_row!(@ $key, $permission, Reads, typed_call, $($rest)*)
+    };
+    ($key:ident, $permission:expr, Traffic, $($rest:tt)*) => {
+        typed_row!(@ $key, $permission, Traffic, typed_call, $($rest)*)
+    };
+    (@ $key:ident, $permission:expr, $effect:ident, $call:ident, $factor:literal, $handler:path) => {
         Row {
             api_key: ApiKey::$key,
             kind: Kind::Plain,
@@ -29,8 +35,15 @@ macro_rules! typed_row {
             effect: Effect::$effect,
             memory_factor: 1,
             decoded_factor: $factor,
-            run: |call| Box::pin(typed_call(call, $factor, $handler)),
+            run: |call| Box::pin($call(call, $factor, $handler)),
         }
+    };
+}
+
+/// A request that implements `Audited`.
+macro_rules! audited_row {
+    ($key:ident, $permission:expr, $factor:literal, $handler:path) => {
+        typed_row!(@ $key, $permission, Administers, audited_call, $factor, $handler)
     };
 }
 
@@ -41,7 +54,7 @@ macro_rules! share_row {
             api_key: ApiKey::$key,
             kind: Kind::Member,
             permission: To(Read, Group),
-            effect: Effect::Changes,
+            effect: Effect::Traffic,
             memory_factor: limits::FETCH_MEMORY_FACTOR,
             decoded_factor: $factor,
             run: |call| {
@@ -79,7 +92,7 @@ pub const ROWS: &[Row] = &[
         api_key: ApiKey::Produce,
         kind: Kind::Produce,
         permission: To(Write, Topic),
-        effect: Effect::Changes,
+        effect: Effect::Traffic,
         memory_factor: 0,
         decoded_factor: 0,
         run: |_| Box::pin(async { None }),
@@ -108,30 +121,30 @@ pub const ROWS: &[Row] = &[
     typed_row!(SaslAuthenticate, Anyone, Reads, 2, api::sasl::sasl_authenticate),
     typed_row!(ListOffsets, To(Describe, Topic), Reads, 65, api::list_offsets::list_offsets),
     // It makes topics where `auto.create.topics.enable` says so.
-    typed_row!(Metadata, To(Describe, Topic), Changes, 77, api::metadata::metadata),
-    typed_row!(OffsetCommit, To(Read, Group), Changes, 72, api::groups::offset_commit),
+    typed_row!(Metadata, To(Describe, Topic), Traffic, 77, api::metadata::metadata),
+    audited_row!(OffsetCommit, To(Read, Group), 72, api::groups::offset_commit),
     typed_row!(OffsetFetch, To(Describe, Group), Reads, 81, api::groups::offset_fetch),
     // It makes the topic of the groups' records.
     typed_row!(
         FindCoordinator,
         To(Describe, Group),
-        Changes,
+        Traffic,
         65,
         api::find_coordinator::find_coordinator
     ),
     waiting_row!(JoinGroup, To(Read, Group), 69, api::groups::joining, api::groups::join_group),
     typed_row!(Heartbeat, To(Read, Group), Reads, 2, api::groups::heartbeat),
-    typed_row!(LeaveGroup, To(Read, Group), Changes, 81, api::groups::leave_group),
+    audited_row!(LeaveGroup, To(Read, Group), 81, api::groups::leave_group),
     waiting_row!(SyncGroup, To(Read, Group), 69, api::groups::syncing, api::groups::sync_group),
     typed_row!(DescribeGroups, To(Describe, Group), Reads, 65, api::groups::describe_groups),
     typed_row!(ListGroups, To(Describe, Group), Reads, 65, api::groups::list_groups),
-    typed_row!(CreateTopics, To(Create, Topic), Changes, 69, api::create_topics::create_topics),
-    typed_row!(DeleteTopics, To(Delete, Topic), Changes, 65, api::delete_topics::delete_topics),
-    typed_row!(DeleteRecords, To(Delete, Topic), Changes, 65, api::delete_records::delete_records),
+    audited_row!(CreateTopics, To(Create, Topic), 69, api::create_topics::create_topics),
+    audited_row!(DeleteTopics, To(Delete, Topic), 65, api::delete_topics::delete_topics),
+    audited_row!(DeleteRecords, To(Delete, Topic), 65, api::delete_records::delete_records),
     typed_row!(
         InitProducerId,
         To(IdempotentWrite, Cluster),
-        Changes,
+        Traffic,
         2,
         api::init_producer_id::init_producer_id
     ),
@@ -145,35 +158,29 @@ pub const ROWS: &[Row] = &[
     typed_row!(
         AddPartitionsToTxn,
         To(Write, TransactionalId),
-        Changes,
+        Traffic,
         65,
         api::transactions::add_partitions_to_txn
     ),
     typed_row!(
         AddOffsetsToTxn,
         To(Write, TransactionalId),
-        Changes,
+        Traffic,
         2,
         api::transactions::add_offsets_to_txn
     ),
-    typed_row!(EndTxn, To(Write, TransactionalId), Changes, 2, api::transactions::end_txn),
-    typed_row!(
-        WriteTxnMarkers,
-        To(Alter, Cluster),
-        Changes,
-        65,
-        api::transactions::write_txn_markers
-    ),
+    typed_row!(EndTxn, To(Write, TransactionalId), Traffic, 2, api::transactions::end_txn),
+    audited_row!(WriteTxnMarkers, To(Alter, Cluster), 65, api::transactions::write_txn_markers),
     typed_row!(
         TxnOffsetCommit,
         To(Write, TransactionalId),
-        Changes,
+        Traffic,
         72,
         api::groups::txn_offset_commit
     ),
     typed_row!(DescribeAcls, To(Describe, Cluster), Reads, 2, api::acls::describe_acls),
-    typed_row!(CreateAcls, To(Alter, Cluster), Changes, 43, api::acls::create_acls),
-    typed_row!(DeleteAcls, To(Alter, Cluster), Changes, 43, api::acls::delete_acls),
+    audited_row!(CreateAcls, To(Alter, Cluster), 43, api::acls::create_acls),
+    audited_row!(DeleteAcls, To(Alter, Cluster), 43, api::acls::delete_acls),
     typed_row!(
         DescribeConfigs,
         To(DescribeConfigs, Topic),
@@ -181,17 +188,10 @@ pub const ROWS: &[Row] = &[
         68,
         api::describe_configs::describe_configs
     ),
-    typed_row!(
-        AlterConfigs,
-        To(AlterConfigs, Topic),
-        Changes,
-        79,
-        api::alter_configs::alter_configs
-    ),
-    typed_row!(
+    audited_row!(AlterConfigs, To(AlterConfigs, Topic), 79, api::alter_configs::alter_configs),
+    audited_row!(
         AlterReplicaLogDirs,
         To(Alter, Cluster),
-        Changes,
         65,
         api::alter_replica_log_dirs::alter_replica_log_dirs
     ),
@@ -202,30 +202,22 @@ pub const ROWS: &[Row] = &[
         65,
         api::describe_log_dirs::describe_log_dirs
     ),
-    typed_row!(
-        CreatePartitions,
-        To(Alter, Topic),
-        Changes,
-        65,
-        api::create_topics::create_partitions
-    ),
+    audited_row!(CreatePartitions, To(Alter, Topic), 65, api::create_topics::create_partitions),
     typed_row!(CreateDelegationToken, Authenticated, Reads, 69, api::delegation_tokens::create),
     typed_row!(RenewDelegationToken, Authenticated, Reads, 2, api::delegation_tokens::renew),
     typed_row!(ExpireDelegationToken, Authenticated, Reads, 2, api::delegation_tokens::expire),
     typed_row!(DescribeDelegationToken, Authenticated, Reads, 69, api::delegation_tokens::describe),
-    typed_row!(DeleteGroups, To(Delete, Group), Changes, 65, api::groups::delete_groups),
-    typed_row!(ElectLeaders, To(Alter, Cluster), Changes, 65, api::elect_leaders::elect_leaders),
-    typed_row!(
+    audited_row!(DeleteGroups, To(Delete, Group), 65, api::groups::delete_groups),
+    audited_row!(ElectLeaders, To(Alter, Cluster), 65, api::elect_leaders::elect_leaders),
+    audited_row!(
         IncrementalAlterConfigs,
         To(AlterConfigs, Topic),
-        Changes,
         75,
         api::incremental_alter_configs::incremental_alter_configs
     ),
-    typed_row!(
+    audited_row!(
         AlterPartitionReassignments,
         To(Alter, Cluster),
-        Changes,
         65,
         api::reassignments::alter_partition_reassignments
     ),
@@ -236,7 +228,7 @@ pub const ROWS: &[Row] = &[
         65,
         api::reassignments::list_partition_reassignments
     ),
-    typed_row!(OffsetDelete, To(Delete, Group), Changes, 19, api::groups::offset_delete),
+    audited_row!(OffsetDelete, To(Delete, Group), 19, api::groups::offset_delete),
     typed_row!(
         DescribeClientQuotas,
         To(DescribeConfigs, Cluster),
@@ -244,10 +236,9 @@ pub const ROWS: &[Row] = &[
         60,
         api::client_quotas::describe_client_quotas
     ),
-    typed_row!(
+    audited_row!(
         AlterClientQuotas,
         To(AlterConfigs, Cluster),
-        Changes,
         69,
         api::client_quotas::alter_client_quotas
     ),
@@ -258,13 +249,7 @@ pub const ROWS: &[Row] = &[
         69,
         api::scram_credentials::describe
     ),
-    typed_row!(
-        AlterUserScramCredentials,
-        To(Alter, Cluster),
-        Changes,
-        59,
-        api::scram_credentials::alter
-    ),
+    audited_row!(AlterUserScramCredentials, To(Alter, Cluster), 59, api::scram_credentials::alter),
     typed_row!(
         DescribeQuorum,
         To(Describe, Cluster),
@@ -272,13 +257,7 @@ pub const ROWS: &[Row] = &[
         65,
         api::describe_quorum::describe_quorum
     ),
-    typed_row!(
-        UpdateFeatures,
-        To(Alter, Cluster),
-        Changes,
-        43,
-        api::update_features::update_features
-    ),
+    audited_row!(UpdateFeatures, To(Alter, Cluster), 43, api::update_features::update_features),
     typed_row!(DescribeCluster, Authenticated, Reads, 2, api::describe_cluster::describe_cluster),
     typed_row!(
         DescribeProducers,
@@ -287,10 +266,9 @@ pub const ROWS: &[Row] = &[
         65,
         api::describe_producers::describe_producers
     ),
-    typed_row!(
+    audited_row!(
         UnregisterBroker,
         To(Alter, Cluster),
-        Changes,
         2,
         api::unregister_broker::unregister_broker
     ),
@@ -312,7 +290,7 @@ pub const ROWS: &[Row] = &[
         api_key: ApiKey::ConsumerGroupHeartbeat,
         kind: Kind::Plain,
         permission: To(Read, Group),
-        effect: Effect::Changes,
+        effect: Effect::Traffic,
         // What the coordinator is asked is a copy of it.
         memory_factor: 2,
         decoded_factor: HEARTBEAT_FACTOR,
@@ -354,7 +332,7 @@ pub const ROWS: &[Row] = &[
         api_key: ApiKey::ShareGroupHeartbeat,
         kind: Kind::Plain,
         permission: To(Read, Group),
-        effect: Effect::Changes,
+        effect: Effect::Traffic,
         memory_factor: 2,
         decoded_factor: HEARTBEAT_FACTOR,
         run: |call| {
@@ -370,13 +348,13 @@ pub const ROWS: &[Row] = &[
         65,
         api::groups::share_group_describe
     ),
-    typed_row!(AddRaftVoter, To(Alter, Cluster), Changes, 52, api::voters::add_raft_voter),
-    typed_row!(RemoveRaftVoter, To(Alter, Cluster), Changes, 2, api::voters::remove_raft_voter),
+    audited_row!(AddRaftVoter, To(Alter, Cluster), 52, api::voters::add_raft_voter),
+    audited_row!(RemoveRaftVoter, To(Alter, Cluster), 2, api::voters::remove_raft_voter),
     Row {
         api_key: ApiKey::StreamsGroupHeartbeat,
         kind: Kind::Plain,
         permission: To(Read, Group),
-        effect: Effect::Changes,
+        effect: Effect::Traffic,
         // The coordinator gets a copy, with a string for each short name.
         memory_factor: 16,
         decoded_factor: STREAMS_HEARTBEAT_FACTOR,
@@ -399,17 +377,15 @@ pub const ROWS: &[Row] = &[
         65,
         api::groups::describe_share_group_offsets
     ),
-    typed_row!(
+    audited_row!(
         AlterShareGroupOffsets,
         To(Read, Group),
-        Changes,
         65,
         api::groups::alter_share_group_offsets
     ),
-    typed_row!(
+    audited_row!(
         DeleteShareGroupOffsets,
         To(Delete, Group),
-        Changes,
         69,
         api::groups::delete_share_group_offsets
     ),
@@ -436,12 +412,15 @@ pub(crate) fn overlaps(api: ApiKey) -> bool {
     )
 }
 
-// Every decoded request fits beside others.
+// Every decoded request fits beside others, and what needs an administrator's rights is audited.
 const _: () = {
     let mut at = 0;
     while at < ROWS.len() {
         let worst_bytes = ROWS[at].decoded_factor * REQUEST_BODY_CAP_BYTES;
         assert!(worst_bytes < limits::DECODED_LARGE_BYTES_PER_SHARD);
+        let is_administrative =
+            matches!(ROWS[at].permission, To(Alter | AlterConfigs | Create | Delete, _));
+        assert!(!is_administrative || matches!(ROWS[at].effect, Effect::Administers));
         at += 1;
     }
 };
@@ -471,9 +450,13 @@ mod tests {
             ApiKey::AlterShareGroupOffsets,
         ];
         for row in ROWS {
-            let expected = if looks(row.permission) { Effect::Reads } else { Effect::Changes };
             let is_other = others.contains(&row.api_key);
-            assert_eq!(row.effect == expected, !is_other, "{:?}", row.api_key);
+            assert_eq!(
+                (row.effect == Effect::Reads) == looks(row.permission),
+                !is_other,
+                "{:?}",
+                row.api_key
+            );
         }
     }
 }

@@ -97,6 +97,10 @@ impl Error {
         self.denial.as_ref()
     }
 
+    pub(super) fn code(&self) -> u32 {
+        self.code
+    }
+
     pub(crate) fn status(&self) -> u16 {
         let status = if self.code < 1_000 { self.code } else { self.code / 100 };
         u16::try_from(status).unwrap_or(500)

@@ -8,6 +8,7 @@
 //! | `keys` | the stored keys of encrypted fields |
 //! | `jobs`, `worker` | questions about a schema's text, and the process that answers them |
 //! | `caller`, `request`, `api` | permissions, and the decision about each request, without I/O |
+//! | `audit` | what the audit log says about a change |
 //! | `topic` | following the topic, and appending to it |
 //! | `service`, `http` | a request from its arrival to its response |
 //! | `browser`, `meters` | what the console asks, and what the metrics page reads |
@@ -15,6 +16,7 @@
 //! docs/design/schema-registry.md has the safety rules. This process never parses a schema.
 
 mod api;
+mod audit;
 mod browser;
 mod caller;
 mod contract;

@@ -3,14 +3,19 @@
 use std::{
     collections::HashMap,
     hash::{BuildHasher, RandomState},
+    mem,
     sync::{Arc, Mutex, Weak},
 };
 
-use millrace_engine::shard::schema_log::{Position, Seen};
+use millrace_engine::{
+    io::oneshot,
+    shard::schema_log::{Position, Seen},
+};
 use tokio::time;
 
 use super::{
     api::{self, Call, Decision},
+    audit,
     caller::Caller,
     error::{Error, Result},
     jobs::{Evidence, Job, Stop, Task},
@@ -22,8 +27,11 @@ use super::{
     worker::Worker,
 };
 use crate::{
+    audit::{Event, Outcome, Resource},
     handler::TopicFailure,
-    limits::{REGISTRY_POLL, REGISTRY_RETRY, REGISTRY_TIMEOUT, REGISTRY_WRITERS},
+    limits::{
+        AUDIT_COMMIT_WAIT, REGISTRY_POLL, REGISTRY_RETRY, REGISTRY_TIMEOUT, REGISTRY_WRITERS,
+    },
 };
 
 pub(super) struct Service {
@@ -68,13 +76,23 @@ impl Service {
     pub(super) async fn respond(&self, caller: &Caller, request: &Request) -> Result<String> {
         let evidence = Evidence::default();
         let obstacle = "The registry is busy.".to_owned();
-        let mut attempt =
-            Attempt { service: self, caller, request, evidence, obstacle, changed: None };
+        let mut attempt = Attempt {
+            service: self,
+            caller,
+            request,
+            evidence,
+            obstacle,
+            changed: None,
+            appended: Vec::new(),
+        };
         let result = time::timeout(REGISTRY_TIMEOUT, attempt.run()).await.unwrap_or_else(|_| {
-            let (obstacle, seconds) = (attempt.obstacle, REGISTRY_TIMEOUT.as_secs());
+            let (obstacle, seconds) = (&attempt.obstacle, REGISTRY_TIMEOUT.as_secs());
             let message = format!("The request has timed out after {seconds} s. {obstacle}");
             Err(Error::unavailable(message))
         });
+        if let Some(committed) = attempt.record(result.as_ref().err()) {
+            let _the_event_stays_queued = time::timeout(AUDIT_COMMIT_WAIT, committed).await;
+        }
         result.inspect_err(|error| caller.audit(error))
     }
 
@@ -105,9 +123,35 @@ struct Attempt<'a> {
     obstacle: String,
     /// See [`Call::changed`].
     changed: Option<i32>,
+    /// For the audit log: the changes of the latest append that may have been stored.
+    appended: Vec<Resource>,
+}
+
+/// A client that disconnects during the append must not escape the audit log.
+impl Drop for Attempt<'_> {
+    fn drop(&mut self) {
+        if !self.appended.is_empty() {
+            self.record(Some(&Error::unavailable("The client has disconnected.")));
+        }
+    }
 }
 
 impl Attempt<'_> {
+    /// Records a change that was stored or refused. [`Caller::audit`] records a denial.
+    fn record(&mut self, error: Option<&Error>) -> Option<oneshot::Receiver<()>> {
+        let mut resources = mem::take(&mut self.appended);
+        let log = Some(&self.caller.log).filter(|it| it.is_on())?;
+        let (operation, activity, asked) = audit::operation_of(self.request)?;
+        if let Some(error) = error {
+            let code = error.code().to_string();
+            resources.iter_mut().for_each(|it| it.outcome = Outcome::Unknown(code.clone()));
+            if resources.is_empty() && error.denial().is_none() {
+                resources.push(Resource { outcome: Outcome::Failure(code), ..asked });
+            }
+        }
+        Some(log.record(&Event { actor: self.caller.actor(), operation, activity, resources }))
+    }
+
     async fn run(&mut self) -> Result<String> {
         let mut seen = self.service.topic.seen();
         if seen == Seen::Memory && api::needs_latest(self.request) {
@@ -200,7 +244,16 @@ impl Attempt<'_> {
             if answer.records.is_empty() {
                 return Ok(answer);
             }
-            match service.topic.append(position, &answer.records, answer.level).await {
+            let changes =
+                self.caller.log.is_on().then(|| {
+                    service.topic.view(|view| audit::changes_of(view.store, &answer.records))
+                });
+            let earlier = mem::replace(&mut self.appended, changes.unwrap_or_default());
+            let result = service.topic.append(position, &answer.records, answer.level).await;
+            if !matches!(result, Ok(()) | Err(TopicFailure::Transient(_))) {
+                self.appended = earlier;
+            }
+            match result {
                 Ok(()) => {
                     let _a_later_request_reads_it = service.topic.catch_up().await;
                     return Ok(answer);

@@ -2,10 +2,11 @@
 
 use std::{
     cell::{Cell, OnceCell, RefCell},
+    net::IpAddr,
     sync::Arc,
 };
 
-use millrace_engine::{io::Clock, meta::Image};
+use millrace_engine::{io::Clock, meta::Image, types::uuid_text};
 
 use super::{
     ListenerSecurity,
@@ -43,7 +44,7 @@ pub(crate) struct Login {
     mechanism: OnceCell<Mechanism>,
     exchange: RefCell<Option<ServerExchange>>,
     credential: Cell<Option<UsedCredential>>,
-    forwarded: OnceCell<Forwarded>,
+    forwarded: OnceCell<(IpAddr, String)>,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -94,15 +95,15 @@ impl Login {
         self.user.get().map_or("ANONYMOUS", String::as_str)
     }
 
-    /// For whom the client acts. It has only claimed that.
-    pub(crate) fn forwarded(&self) -> Option<Forwarded> {
-        self.forwarded.get().copied()
+    /// The browser for which the client claims to act, and the ID of the action.
+    pub(crate) fn forwarded(&self) -> Option<(IpAddr, &str)> {
+        self.forwarded.get().map(|(address, action)| (*address, &**action))
     }
 
     /// The first claim lasts, so that no later request widens the connection's rights.
     pub(crate) fn note_forwarded(&self, claim: Option<Forwarded>) {
         if let Some(claim) = claim {
-            self.forwarded.get_or_init(|| claim);
+            self.forwarded.get_or_init(|| (claim.address, uuid_text(&claim.action_id)));
         }
     }
 

@@ -56,7 +56,7 @@ fn any_or<T>(code: i8, what: &str, of: fn(i8) -> Option<T>) -> Result<Option<T>,
     (code != ANY).then(|| value_of(code, what, of)).transpose()
 }
 
-fn acl_of(creation: &AclCreation) -> Result<Acl, Refused> {
+pub(in crate::handler) fn acl_of(creation: &AclCreation) -> Result<Acl, Refused> {
     let acl = Acl {
         kind: value_of(creation.resource_type, "resource type", ResourceType::from_code)?,
         pattern: value_of(creation.resource_pattern_type, "pattern type", PatternType::from_code)?,

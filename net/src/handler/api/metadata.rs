@@ -12,13 +12,13 @@ use millrace_engine::{
 use crate::{
     handler::shared::{
         Broker, Context, Guard, Operation, Peer, ResourceType, Steps,
+        audit::record_automatic_creation,
         errors::code_of_refusal,
         filled,
         handovers::await_handover,
         internal_topics::{is_internal, new_topic},
         leader_hints::NO_LEADER,
         metadata_commands::submit,
-        quota_charge::QuotaCharge,
     },
     wire::{
         ApiKey, ErrorCode,
@@ -40,9 +40,10 @@ const TOPIC_IDS_SINCE: i16 = 12;
 const LISTENER_NOT_FOUND_SINCE: i16 = 6;
 
 pub(in crate::handler) async fn metadata(
-    Context { broker, peer, version, quota, .. }: Context<'_>,
+    context: Context<'_>,
     request: MetadataRequest,
 ) -> MetadataResponse {
+    let Context { broker, peer, version, .. } = context;
     if version < TOPIC_IDS_SINCE && names_an_id(&request) {
         return refused(request);
     }
@@ -55,7 +56,7 @@ pub(in crate::handler) async fn metadata(
             && broker.settings.auto_create_topics
             && peer.user() != millrace_engine::config::LAG_USER;
         for topic in wanted {
-            found.push(find(broker, peer, quota, &mut image, topic, may_create).await);
+            found.push(find(&context, &mut image, topic, may_create).await);
             steps.count(1).await;
         }
     } else {
@@ -208,13 +209,12 @@ fn authorize(
 }
 
 async fn find(
-    broker: &Broker,
-    peer: &Peer,
-    quota: &QuotaCharge,
+    context: &Context<'_>,
     image: &mut Arc<Image>,
     wanted: Wanted,
     may_create: bool,
 ) -> Result<Arc<Topic>, Missing> {
+    let Context { broker, peer, quota, .. } = *context;
     if let Err(error) = authorize(image, peer, &wanted, may_create) {
         return Err((wanted, error));
     }
@@ -241,7 +241,7 @@ async fn find(
     if quota.mutations.is_spent(broker) {
         return Err((Wanted::Name(name), ErrorCode::UnknownTopicOrPartition));
     }
-    let made = create(broker, quota, image, name.clone()).await?;
+    let made = create(context, image, name.clone()).await?;
     // Kafka says of every topic that it makes this way that it is not there. Only who looks whether
     // a deletion is done relies on that, and would wait for ever.
     // A leader on another node may not have opened its partition yet. With Kafka's response the
@@ -255,8 +255,7 @@ async fn find(
 
 /// Makes the topic and answers when its partitions are served, so that no client has to ask twice.
 async fn create(
-    broker: &Broker,
-    quota: &QuotaCharge,
+    &Context { broker, peer, quota, client_id, .. }: &Context<'_>,
     image: &mut Arc<Image>,
     name: String,
 ) -> Result<Arc<Topic>, Missing> {
@@ -270,6 +269,8 @@ async fn create(
     if let Ok(Outcome::TopicCreated(made)) = &outcome {
         quota.mutations.count(broker, made.partitions.len());
     }
+    let code = outcome.as_ref().map_or_else(code_of_refusal, |_| ErrorCode::None);
+    record_automatic_creation(broker, (peer, client_id), &name, code);
     *image = broker.image();
     match (image.topic(&name), outcome) {
         // Another client may have made it meanwhile, which is as good.

@@ -12,6 +12,7 @@ use crate::{
     handler::shared::{
         Broker, Guard,
         Operation::ClusterAction,
+        audit::{Reads, audited},
         call::Call,
         errors::{code_of_failure, code_of_refusal},
         fan_out, filled,
@@ -38,7 +39,12 @@ pub(in crate::handler) async fn serve(call: Call<'_>) -> Option<Chain> {
         ApiKey::DescribeConfigs => {
             respond(&call, describe, |status| filled!(DescribeResponse { status: status })).await
         }
-        ApiKey::AlterConfigs => respond(&call, change, |status| status).await,
+        ApiKey::AlterConfigs => {
+            let handle = async |broker: &Broker, request: ChangeRequest| {
+                audited(&call, &request.clone(), Reads::Metadata, change(broker, request)).await
+            };
+            respond(&call, handle, |status| status).await
+        }
         ApiKey::ListOffsets => {
             respond(&call, ends, |status| filled!(EndsResponse { status: status })).await
         }

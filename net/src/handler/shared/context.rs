@@ -26,6 +26,7 @@ use super::{
     nodes::Nodes,
     producer_ids::ProducerIds,
     quota_charge::Throttle,
+    recent_commits::RecentCommits,
     request_order::RequestOrder,
     response_budgets::{ReadSpeed, ResponseBudgets},
     retried_batches::RetriedBatches,
@@ -143,6 +144,8 @@ pub(crate) struct Peer {
     pub(in crate::handler) retried_batches: Rc<RetriedBatches>,
     /// Its refused batches that no partition knows of; clones share them.
     pub(in crate::handler) unrouted_batches: Rc<UnroutedBatches>,
+    /// Its commits from outside a group, for the audit log; clones share them.
+    pub(in crate::handler) recent_commits: Rc<RecentCommits>,
     /// Its share sessions, which end with the last clone.
     pub(crate) share_sessions: Rc<ShareSessions>,
     /// Its watches on partitions, which also end with the last clone.
@@ -167,6 +170,7 @@ impl Peer {
             has_deleted_topics: Rc::default(),
             retried_batches: Rc::default(),
             unrouted_batches: Rc::default(),
+            recent_commits: Rc::default(),
             share_sessions: Rc::default(),
             watches: Rc::default(),
             order: Rc::default(),
@@ -218,7 +222,12 @@ impl Peer {
 
     /// Who it is in an audit event. Only a request has a client ID.
     pub(crate) fn actor(&self) -> Actor<'_> {
-        Actor::new(self.user(), self.address, self.login.listener().name())
+        let (browser, action) = self.login.forwarded().unzip();
+        Actor {
+            browser,
+            action,
+            ..Actor::new(self.user(), self.address, self.login.listener().name())
+        }
     }
 
     /// Where it is, as Kafka's tools show it: a slash, and the address as Java writes it.

@@ -1,5 +1,6 @@
 //! The machinery that the API handlers share. Nothing here imports an API handler.
 
+pub(super) mod audit;
 pub(super) mod call;
 pub(super) mod cluster;
 pub(super) mod context;
@@ -24,6 +25,7 @@ pub(super) mod permission;
 pub(super) mod produce_timeout;
 pub(super) mod producer_ids;
 pub(super) mod quota_charge;
+mod recent_commits;
 pub(super) mod request_order;
 pub(super) mod response_budgets;
 mod retried_batches;

@@ -6,8 +6,8 @@ use std::{cell::Cell, net::IpAddr, rc::Rc};
 
 use super::{
     context::Peer, heartbeat_timing::HeartbeatTiming, quota_charge::Throttle,
-    response_budgets::ReadSpeed, retried_batches::RetriedBatches, telemetry::ConnectionTelemetry,
-    unrouted_batches::UnroutedBatches,
+    recent_commits::RecentCommits, response_budgets::ReadSpeed, retried_batches::RetriedBatches,
+    telemetry::ConnectionTelemetry, unrouted_batches::UnroutedBatches,
 };
 use crate::security::Login;
 
@@ -24,6 +24,7 @@ pub(crate) struct MovedPeer {
     has_deleted_topics: bool,
     retried_batches: RetriedBatches,
     unrouted_batches: UnroutedBatches,
+    recent_commits: RecentCommits,
 }
 
 impl MovedPeer {
@@ -43,6 +44,7 @@ impl MovedPeer {
             has_deleted_topics: peer.has_deleted_topics.get(),
             retried_batches: (*peer.retried_batches).clone(),
             unrouted_batches: (*peer.unrouted_batches).clone(),
+            recent_commits: (*peer.recent_commits).clone(),
         })
     }
 
@@ -57,6 +59,7 @@ impl MovedPeer {
             has_deleted_topics: Rc::new(Cell::new(self.has_deleted_topics)),
             retried_batches: Rc::new(self.retried_batches),
             unrouted_batches: Rc::new(self.unrouted_batches),
+            recent_commits: Rc::new(self.recent_commits),
             ..Peer::of(self.listener, self.address)
         }
     }

@@ -34,7 +34,7 @@ pub(in crate::handler) struct Guard<'a> {
 
 impl<'a> Guard<'a> {
     pub(in crate::handler) fn new(image: &'a Image, peer: &'a Peer, key: ApiKey) -> Self {
-        let origin = peer.login.forwarded().map(|it| it.address);
+        let origin = peer.login.forwarded().map(|(address, _)| address);
         Self { access: image.access(peer.user(), peer.address).forwarded_for(origin), peer, key }
     }
 
@@ -48,7 +48,7 @@ impl<'a> Guard<'a> {
         let identity = || Identity {
             user: self.peer.user().to_owned(),
             address: self.peer.address,
-            origin: self.peer.login.forwarded().map(|it| it.address),
+            origin: self.peer.login.forwarded().map(|(address, _)| address),
         };
         self.is_restricted().then(identity).map(Box::new)
     }

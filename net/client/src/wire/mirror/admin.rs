@@ -37,7 +37,7 @@ pub struct DescribeResponse {
     pub topics: Vec<(String, MirroredTopic)>,
 }
 
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct ChangeRequest {
     pub timeout_ms: i32,
     pub changes: Vec<(String, MirrorChange)>,

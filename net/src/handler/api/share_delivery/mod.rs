@@ -52,7 +52,7 @@ pub(in crate::handler) async fn serve(call: Call<'_>, request: ShareRequest) -> 
         }
     };
     if let Some(name) = session.holder.dead_letter_topic_to_create() {
-        call.broker.create_dead_letter_topic(&name);
+        call.broker.create_dead_letter_topic(call.peer, &name);
     }
     let lock_duration_ms =
         session.holder.settings().lock_duration_ms.try_into().unwrap_or(i32::MAX);

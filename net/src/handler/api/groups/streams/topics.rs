@@ -9,7 +9,9 @@ use crate::{
     handler::{
         api::create_topics::create,
         shared::{
-            Broker, Guard, Peer, filled,
+            Broker, Guard, Peer,
+            audit::record_automatic_creation,
+            filled,
             metadata_commands::{Deadline, change_each},
             quota_charge::QuotaCharge,
         },
@@ -40,6 +42,10 @@ pub(super) async fn create_missing(
     let deadline = Deadline::after(broker, STREAMS_TOPIC_CREATION_WAIT_MS);
     let create = |topic| create(broker, quota, topic, false, deadline);
     let results = change_each(broker, quota, &allowed, create).await;
+    for result in &results {
+        let code = ErrorCode::from_i16(result.error_code);
+        record_automatic_creation(broker, (peer, None), &result.name, code);
+    }
     let exists = [ErrorCode::None.code(), ErrorCode::TopicAlreadyExists.code()];
     let failed = results.iter().filter(|it| !exists.contains(&it.error_code));
     let failed =

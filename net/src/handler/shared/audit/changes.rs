@@ -1,0 +1,134 @@
+//! Collects the resources of a request's audit event, within limits that no request can exceed.
+
+use std::sync::Arc;
+
+use millrace_engine::{config::is_public_setting, meta::Image, types::uuid_text};
+use serde_json::{Value, json};
+
+use super::before::Before;
+use crate::{
+    audit::{Activity, Actor, Event, Outcome, Resource},
+    handler::shared::call::Call,
+    limits::{AUDIT_EVENT_RESOURCES, AUDIT_FAILED_RESOURCES},
+    wire::ErrorCode,
+};
+
+/// The errors after which a client looks for the coordinator or the leader again.
+const RETRIED_ELSEWHERE: [ErrorCode; 4] = [
+    ErrorCode::CoordinatorLoadInProgress,
+    ErrorCode::CoordinatorNotAvailable,
+    ErrorCode::NotCoordinator,
+    ErrorCode::NotLeaderOrFollower,
+];
+
+/// What is changed.
+#[derive(Clone, Copy)]
+pub(in crate::handler) struct Place<'a> {
+    kind: &'static str,
+    name: &'a str,
+    /// The topic of a group's offset.
+    topic: Option<&'a str>,
+    partition: Option<i32>,
+}
+
+impl<'a> Place<'a> {
+    pub(in crate::handler) fn new(kind: &'static str, name: &'a str) -> Self {
+        Self { kind, name, topic: None, partition: None }
+    }
+
+    pub(in crate::handler) fn topic(name: &'a str) -> Self {
+        Self::new("Topic", name)
+    }
+
+    pub(in crate::handler) fn partition((topic, index): (&'a str, i32)) -> Self {
+        Self { partition: Some(index), ..Self::topic(topic) }
+    }
+
+    pub(in crate::handler) fn within(self, topic: &'a str, partition: Option<i32>) -> Self {
+        Self { topic: Some(topic), partition, ..self }
+    }
+
+    /// The topic's ID is that in the first of `images` that has the topic.
+    pub(super) fn resource(self, images: &[&Image], mut data: Value, outcome: Outcome) -> Resource {
+        let topic = self.topic.or((self.kind == "Topic").then_some(self.name));
+        if let Some(topic) = topic.and_then(|name| images.iter().find_map(|it| it.topic(name))) {
+            data["topic_id"] = uuid_text(&topic.id.0).into();
+        }
+        self.topic.into_iter().for_each(|it| data["topic"] = it.into());
+        self.partition.into_iter().for_each(|it| data["partition"] = it.into());
+        Resource { kind: self.kind, name: self.name.to_owned(), data, outcome }
+    }
+}
+
+/// What a rule describes a request with.
+pub(in crate::handler) struct Changes<'a> {
+    pub(in crate::handler) call: &'a Call<'a>,
+    pub(in crate::handler) before: &'a Before,
+    pub(in crate::handler) after: Arc<Image>,
+    event: Event<'a>,
+    failures: usize,
+    last_failure: Outcome,
+}
+
+impl<'a> Changes<'a> {
+    pub(super) fn new(
+        call: &'a Call<'a>,
+        before: &'a Before,
+        operation: &'a str,
+        activity: Activity,
+    ) -> Self {
+        let actor = Actor { client_id: call.header.client_id.as_deref(), ..call.peer.actor() };
+        let event = Event { actor, operation, activity, resources: Vec::new() };
+        let after = call.broker.image();
+        Self { call, before, after, event, failures: 0, last_failure: Outcome::Success }
+    }
+
+    /// Adds a resource with its error code. `data` has its `new` values, and its `old` ones if they
+    /// are known.
+    pub(in crate::handler) fn add(&mut self, place: Place<'_>, code: i16, mut data: Value) {
+        let outcome = match ErrorCode::from_i16(code) {
+            error if !RETRIED_ELSEWHERE.contains(&error) => Outcome::of_code(code),
+            // This node was in charge when the request arrived.
+            error if data.get("old").is_some() => Outcome::Unknown(error.name().to_owned()),
+            // The node that gets the retry records the change.
+            _ => return,
+        };
+        if matches!(outcome, Outcome::Failure(_)) {
+            self.failures += 1;
+            if self.failures > AUDIT_FAILED_RESOURCES {
+                self.last_failure = outcome;
+                return;
+            }
+        }
+        if let Some(fields) = data.as_object_mut().filter(|_| outcome.is_denial()) {
+            fields.remove("old");
+        }
+        if self.event.resources.len() == AUDIT_EVENT_RESOURCES {
+            let _not_awaited = self.call.peer.audit().record(&self.event);
+            self.event.resources.clear();
+        }
+        let resource = place.resource(&[&self.before.image, &self.after], data, outcome);
+        self.event.resources.push(resource);
+    }
+
+    pub(super) fn into_event(mut self) -> Event<'a> {
+        if self.failures > AUDIT_FAILED_RESOURCES {
+            let data = json!({ "count": self.failures - AUDIT_FAILED_RESOURCES });
+            let omitted = Place::new("Omitted", "").resource(&[], data, self.last_failure);
+            self.event.resources.push(omitted);
+        }
+        self.event
+    }
+}
+
+/// An object of settings, without the values that may be secrets.
+pub(in crate::handler) fn settings_values<'a>(
+    settings: impl Iterator<Item = (&'a str, Option<&'a str>)>,
+) -> Value {
+    let has_login = |text: &str| text.split_once("://").is_some_and(|it| it.1.contains('@'));
+    let shown = |name, value: Option<&str>| match value {
+        Some(text) if !is_public_setting(name) || has_login(text) => json!({ "hidden": true }),
+        value => value.into(),
+    };
+    settings.map(|(name, value)| (name, shown(name, value))).collect()
+}
