@@ -1,6 +1,7 @@
 //! The machinery that the API handlers share. Nothing here imports an API handler.
 
 pub(super) mod audit;
+pub(super) mod audit_topic;
 pub(super) mod call;
 pub(super) mod cluster;
 pub(super) mod context;

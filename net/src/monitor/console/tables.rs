@@ -1,20 +1,28 @@
 //! The console's tables, a page at a time. Rows that need attention come first.
 
-use std::{cmp::Reverse, collections::BTreeMap};
+use std::{
+    cmp::Reverse,
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 use millrace_engine::{
-    acl::{Operation, ResourceType},
-    meta::{PartitionState, Topic},
+    acl::{Operation, Resource, ResourceType},
+    group::OFFSETS_TOPIC,
+    meta::{Image, NO_LEADER, PartitionState, Topic},
     metrics::DiskMetrics,
-    types::{NodeId, PartitionIndex, TopicPartition, lean::LeanSort},
+    types::{
+        NodeId, PartitionIndex, TopicPartition,
+        lean::{LeanCollect, LeanSort},
+    },
 };
 use serde_json::{Value, json};
 
-use super::{Viewer, refusal::Result, traffic::Sample};
+use super::{Viewer, health::Findings, refusal::Result, traffic::Sample};
 use crate::{
-    limits::{CONSOLE_ROWS, GROUP_LABEL_BYTES_MAX},
+    limits::CONSOLE_ROWS,
     monitor::{
-        lag::{GroupLag, TopicLag, coordinator},
+        lag::{GroupLag, Stuck, TopicLag, coordinator},
         view::{PartitionCounts, View},
     },
 };
@@ -39,8 +47,26 @@ pub(super) fn paged<T>(rows: &[T], page: usize, row: impl Fn(&T) -> Value) -> Va
     table(rows.len(), page, shown.iter().map(row).collect())
 }
 
-fn urgency(counts: &PartitionCounts) -> Reverse<[bool; 3]> {
-    Reverse([counts.offline, counts.under_min_isr, counts.under_replicated].map(|it| it > 0))
+/// Whether a name contains `filter`, apart from case and from the filter's outer spaces.
+pub(super) fn contains(filter: &str) -> impl Fn(&str) -> bool {
+    let wanted = filter.trim().to_uppercase();
+    move |name| wanted.is_empty() || name.to_uppercase().contains(&wanted)
+}
+
+/// A sentence for a list of `things` that lacks some, because a partition of their coordinators'
+/// `topic` has no leader.
+pub(super) fn missing(image: &Image, topic: &str, things: &str) -> Option<String> {
+    let partitions = &image.topic(topic)?.partitions;
+    let (offline, all) =
+        (partitions.iter().filter(|it| it.leader == NO_LEADER).count(), partitions.len());
+    (offline > 0).then(|| {
+        format!("Some {things} may be missing: {topic} lacks {offline} of its {all} leaders.")
+    })
+}
+
+fn urgency(counts: &PartitionCounts, has_finding: bool) -> Reverse<[bool; 4]> {
+    let PartitionCounts { offline, under_min_isr, under_replicated, .. } = *counts;
+    Reverse([offline > 0, has_finding, under_min_isr > 0, under_replicated > 0])
 }
 
 /// There is no viewer only while there is no metadata, and so nothing to list.
@@ -52,7 +78,7 @@ fn sees(viewer: Option<&Viewer>, kind: ResourceType, name: &str) -> bool {
 pub(super) fn topics(
     view: &View<'_>,
     viewer: Option<&Viewer>,
-    sample: Option<&Sample>,
+    (sample, findings): (Option<&Sample>, &Findings),
     filter: &str,
     page: usize,
 ) -> Value {
@@ -61,12 +87,16 @@ pub(super) fn topics(
         topic.partitions.iter().for_each(|state| counts.add(topic, state));
         counts
     };
-    let matching = view.topics().filter(|topic| topic.name.contains(filter));
+    let filter = contains(filter);
+    let matching = view.topics().filter(|topic| filter(&topic.name));
     let matching = matching.filter(|topic| sees(viewer, ResourceType::Topic, &topic.name));
-    let mut rows: Vec<_> = matching.map(|topic| (topic, count(topic))).collect();
-    rows.lean_sort_by_key(|(topic, counts)| (urgency(counts), topic.name.starts_with("__")));
+    let mut rows: Vec<_> =
+        matching.map(|topic| (topic, count(topic), findings.of(&topic.name, None))).collect();
+    rows.lean_sort_by_key(|(topic, counts, finding)| {
+        (urgency(counts, finding.is_some()), topic.name.starts_with("__"))
+    });
     let (sizes, tiers, rates) = (view.sizes(), view.tier_sizes(), view.collector.rates());
-    paged(&rows, page, |(topic, counts)| {
+    paged(&rows, page, |(topic, counts, finding)| {
         let mut leaders = BTreeMap::<i32, u64>::new();
         topic.partitions.iter().for_each(|it| *leaders.entry(it.leader.0).or_default() += 1);
         let rates = rates.get(&topic.id).copied().unwrap_or_default();
@@ -75,6 +105,7 @@ pub(super) fn topics(
             "partitions": counts.all,
             "replicas": topic.partitions.first().map(|it| it.replicas.len()),
             "leaders": Vec::from_iter(leaders),
+            "finding": finding,
             "offline": counts.offline,
             "underMinIsr": counts.under_min_isr,
             "underReplicated": counts.under_replicated,
@@ -86,10 +117,7 @@ pub(super) fn topics(
                 let tier = tiers.get(&topic.id).copied().unwrap_or_default();
                 json!({ "sizeBytes": tier.remote_bytes, "partitions": tier.known })
             }),
-            "cluster": sample.map(|sample| {
-                let (rate, size_bytes) = sample.of_topic(topic);
-                json!({ "recordsIn": rate.records, "bytesIn": rate.bytes, "sizeBytes": size_bytes })
-            }),
+            "cluster": sample.map(|sample| sample.of_topic(topic)),
         })
     })
 }
@@ -98,7 +126,7 @@ pub(super) fn topics(
 pub(super) fn partitions(
     view: &View<'_>,
     viewer: Option<&Viewer>,
-    sample: Option<&Sample>,
+    (sample, findings): (Option<&Sample>, &Findings),
     name: &str,
     page: usize,
 ) -> Result<Value> {
@@ -128,16 +156,20 @@ pub(super) fn partitions(
         let led = view.collector.tiers().filter(|tier| tier.partition.topic == topic.id);
         remote_sizes.extend(led.map(|tier| (tier.partition.partition.0, tier.remote_bytes)));
     }
-    rows.lean_sort_by_key(|(_, _, counts)| urgency(counts));
+    let finding = |index: &i32| findings.of(name, Some(*index));
+    rows.lean_sort_by_key(|(index, _, counts)| urgency(counts, finding(index).is_some()));
     let ids = |nodes: &[NodeId]| nodes.iter().map(|node| node.0).collect::<Vec<_>>();
     Ok(paged(&rows, page, |(index, state, counts)| {
         let sampled = sample.zip(topic).and_then(|(sample, topic)| sample.log(topic.id, *index));
-        let size_bytes = logs.get(index).map(|log| log.size_bytes);
-        let end = logs.get(index).filter(|_| may_describe).map(|log| log.end.0);
+        // A replica that is out of sync does not know the partition's end.
+        let own = logs.get(index).filter(|_| view.node().is_some_and(|it| state.isr.contains(&it)));
+        let size_bytes = own.map(|log| log.size_bytes);
+        let end = own.filter(|_| may_describe).map(|log| log.end.0);
         let id = topic.map(|it| TopicPartition { topic: it.id, partition: PartitionIndex(*index) });
         let wait = id.filter(|_| counts.offline > 0).and_then(|id| view.status?.election_wait(id));
         json!({
             "index": index,
+            "finding": finding(index),
             "verdict": wait.map(|it| it.text),
             "leader": state.leader.0,
             "epoch": state.leader_epoch.0,
@@ -158,36 +190,103 @@ pub(super) fn partitions(
     }))
 }
 
-/// The groups whose ID contains `filter`, as far as the user may see them and their topics. It is
-/// `null` if this node measures no lag.
-pub(super) fn groups(view: &View<'_>, viewer: Option<&Viewer>, filter: &str, page: usize) -> Value {
+/// A group, in those of its topics that a table is about.
+struct GroupRow<'a> {
+    group: &'a GroupLag,
+    lags: Vec<&'a TopicLag>,
+    uncommitted: Vec<&'a (Arc<str>, u64)>,
+    stuck: Option<&'a Stuck>,
+    /// The partitions whose lag is unknown.
+    unknown: usize,
+}
+
+impl<'a> GroupRow<'a> {
+    fn new(group: &'a GroupLag, is_shown: impl Fn(&str) -> bool) -> Self {
+        Self {
+            group,
+            lags: group.topics.iter().filter(|it| is_shown(&it.topic)).collect(),
+            uncommitted: group.uncommitted.iter().filter(|it| is_shown(&it.0)).collect(),
+            stuck: group.stuck.iter().find(|it| is_shown(&it.position.0.0)),
+            unknown: group.unknown.iter().filter(|it| is_shown(it)).count(),
+        }
+    }
+
+    fn records(&self) -> Option<u64> {
+        self.lags.iter().filter_map(|it| it.records).reduce(u64::saturating_add)
+    }
+
+    fn uncommitted_records(&self) -> Option<u64> {
+        self.uncommitted.iter().map(|it| it.1).reduce(u64::saturating_add)
+    }
+
+    fn topics(&self) -> BTreeSet<&str> {
+        let committed = self.lags.iter().map(|it| &*it.topic);
+        committed.chain(self.uncommitted.iter().map(|it| &*it.0)).collect_set()
+    }
+
+    /// An abandoned group's lag only grows, so the lag of groups in use comes before it.
+    fn urgency(&self) -> Reverse<([bool; 3], Option<u64>)> {
+        let lag = self.records().into_iter().chain(self.uncommitted_records());
+        let lag = lag.reduce(u64::saturating_add);
+        let is_behind = self.group.used_at.is_some() && (lag > Some(0) || self.unknown > 0);
+        Reverse(([self.group.is_stalled, self.stuck.is_some(), is_behind], lag))
+    }
+}
+
+/// The groups whose ID contains `filter`, as far as the user may see them and their topics. Unless
+/// `topic` is empty, these are its groups, with their lag in it. The result is `null` if this node
+/// measures no lag.
+pub(super) fn groups(
+    view: &View<'_>,
+    viewer: Option<&Viewer>,
+    filter: &str,
+    topic: &str,
+    page: usize,
+) -> Value {
     let Some(watch) = view.lag else { return Value::Null };
-    watch.watch_cluster();
     let measurement = watch.latest();
+    let filter = contains(filter);
+    let is_listed = |it: &&GroupLag| filter(&it.id) && sees(viewer, ResourceType::Group, &it.id);
     let is_shown =
-        |it: &&GroupLag| it.id.contains(filter) && sees(viewer, ResourceType::Group, &it.id);
-    let is_visible = |it: &&TopicLag| sees(viewer, ResourceType::Topic, &it.topic);
-    let rows = measurement.groups.iter().map(|it| &**it).filter(is_shown);
-    let mut rows: Vec<(_, Vec<_>)> =
-        rows.map(|it| (it, it.topics.iter().filter(is_visible).collect())).collect();
-    let records =
-        |lags: &[&TopicLag]| lags.iter().filter_map(|it| it.records).reduce(u64::saturating_add);
-    rows.sort_by_cached_key(|(group, lags)| Reverse((group.is_stalled, records(lags))));
-    let mut table = paged(&rows, page, |(group, lags)| {
-        let topics = lags.iter().take(TOPICS_PER_GROUP).map(|it| &*it.topic);
+        |name: &str| (topic.is_empty() || name == topic) && sees(viewer, ResourceType::Topic, name);
+    let rows = measurement.groups.iter().map(|it| &**it).filter(is_listed);
+    let mut rows: Vec<_> = rows.map(|it| GroupRow::new(it, is_shown)).collect();
+    rows.retain(|it| topic.is_empty() || !it.topics().is_empty());
+    rows.sort_by_cached_key(GroupRow::urgency);
+    let may_describe =
+        |resource: Resource<'_>| viewer.is_some_and(|it| it.allows(Operation::Describe, resource));
+    let mut table = paged(&rows, page, |row| {
+        let (GroupRow { group, lags, .. }, topics) = (row, row.topics());
+        let stuck = row.stuck.map(|Stuck { position: ((topic, partition), offset), duration }| {
+            // As in Kafka, a committed offset needs both permissions.
+            let is_allowed = may_describe(ResourceType::Group.named(&group.id))
+                && may_describe(ResourceType::Topic.named(topic));
+            json!({
+                "topic": &**topic,
+                "partition": partition,
+                "offset": is_allowed.then_some(offset),
+                "seconds": duration.as_secs(),
+            })
+        });
         json!({
-            "id": &group.id[..group.id.floor_char_boundary(GROUP_LABEL_BYTES_MAX)],
+            "id": group.id,
             "type": group.kind.name(),
             "state": group.state,
             "isStalled": group.is_stalled,
+            "stuck": stuck,
             "members": group.members,
             "coordinator": view.image.and_then(|it| coordinator(it, &group.id)).map(|it| it.0),
-            "topics": topics.collect::<Vec<_>>(),
-            "topicCount": lags.len(),
-            "lagRecords": records(lags),
+            "topics": Vec::from_iter(topics.iter().take(TOPICS_PER_GROUP)),
+            "topicCount": topics.len(),
+            "lagRecords": row.records(),
+            "unknown": row.unknown,
+            "unmeasured": lags.iter().map(|it| it.unmeasured).sum::<usize>(),
+            "ageSeconds": group.measured_at.map(|it| it.elapsed().as_secs()),
+            "uncommittedRecords": row.uncommitted_records(),
             "lagSeconds": lags.iter().filter_map(|it| it.seconds).reduce(f64::max),
         })
     });
+    table["missing"] = view.image.and_then(|it| missing(it, OFFSETS_TOPIC, "groups")).into();
     table["isComplete"] = measurement.is_of_cluster.into();
     table["ageSeconds"] = measurement.time.elapsed().as_secs().into();
     table
