@@ -12,6 +12,7 @@ use super::{
     group::GroupConfig,
     partitioner::Strategy,
     security::ClientSecurity,
+    wire::Forwarded,
 };
 
 /// The settings that producers, consumers and admin clients share.
@@ -32,6 +33,9 @@ pub struct ClientConfig {
     pub connection_setup_timeout_ms: u64,
     /// `default.api.timeout.ms`: how long an admin or metadata call may take, retries included.
     pub default_api_timeout_ms: u64,
+    /// For whom the client acts. No setting names it.
+    #[doc(hidden)]
+    pub forwarded: Option<Forwarded>,
 }
 
 impl ClientConfig {
@@ -46,6 +50,7 @@ impl ClientConfig {
             metadata_max_age_ms: 300_000,
             connection_setup_timeout_ms: 10_000,
             default_api_timeout_ms: 60_000,
+            forwarded: None,
         }
     }
 

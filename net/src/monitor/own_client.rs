@@ -54,7 +54,12 @@ impl OwnClient {
     }
 
     /// The same with another's login.
-    pub(super) fn links_with(&self, mut config: ClientConfig, security: &ClientSecurity, timeout_ms: u64) -> Links {
+    pub(super) fn links_with(
+        &self,
+        mut config: ClientConfig,
+        security: &ClientSecurity,
+        timeout_ms: u64,
+    ) -> Links {
         config.request_timeout_ms = timeout_ms;
         config.connection_setup_timeout_ms = timeout_ms;
         config.default_api_timeout_ms = timeout_ms;

@@ -164,7 +164,7 @@ impl Link {
             round_trip: Duration::ZERO,
         };
         let began = Instant::now();
-        link.negotiate_versions().map_err(|error| error.if_dropped(advice))?;
+        link.negotiate_versions(config).map_err(|error| error.if_dropped(advice))?;
         link.round_trip = began.elapsed();
         link.authenticate()?;
         Ok(link)
@@ -177,12 +177,14 @@ impl Link {
         })
     }
 
-    fn negotiate_versions(&mut self) -> Result<()> {
+    fn negotiate_versions(&mut self, config: &ClientConfig) -> Result<()> {
+        let request =
+            ApiVersionsRequest { forwarded: config.forwarded, ..protocol::api_versions_request() };
         // Version 3 is the newest that every broker since 2.4 takes; an older one answers a v0
         // body with UNSUPPORTED_VERSION.
         for version in [3, 0] {
             let id = self.writer.next_id();
-            self.writer.send_as(id, version, &protocol::api_versions_request())?;
+            self.writer.send_as(id, version, &request)?;
             let frame = self.receive(id, Instant::now() + self.request_timeout)?;
             let mut code = [0; 2];
             if frame.len() >= 6 {

@@ -5,13 +5,13 @@ use std::process::{Child, Command, Stdio};
 use millrace_tests::{cluster::eventually, kernel, port::free_port};
 use serde_json::{Value, json};
 
-/// It resolves no names, so it reaches only the broker.
+/// It resolves only names that end in `.test`, to this machine, so it reaches only the broker.
 const FLAGS: [&str; 5] = [
     "--headless",
     "--disable-gpu",
     "--disable-background-networking",
     "--no-proxy-server",
-    "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1",
+    "--host-resolver-rules=MAP *.test 127.0.0.1, MAP * ~NOTFOUND, EXCLUDE 127.0.0.1",
 ];
 
 pub(super) struct Browser {
@@ -32,6 +32,7 @@ impl Browser {
         let flags: Vec<_> =
             FLAGS.into_iter().chain(kernel::is_root().then_some("--no-sandbox")).collect();
         let wanted = json!({
+            "acceptInsecureCerts": true,
             "goog:chromeOptions": { "args": flags },
             "goog:loggingPrefs": { "browser": "ALL" },
         });
@@ -65,6 +66,66 @@ impl Browser {
     pub(super) fn emulate(&self, method: &str, parameters: &Value) {
         let call = json!({ "cmd": format!("Emulation.{method}"), "params": parameters });
         self.post("/goog/cdp/execute", &call);
+    }
+
+    /// Sets the value of the first field that matches, once one is shown. A checkbox is checked by
+    /// any value but the empty one.
+    pub(super) fn fill(&self, selector: &str, value: &str) {
+        let script = "const [selector, value] = JSON.parse(arguments[0]); \
+                      const it = document.querySelector(selector); \
+                      if (!it?.checkVisibility()) return false; \
+                      it[it.type === 'checkbox' ? 'checked' : 'value'] = value; \
+                      it.dispatchEvent(new Event('input', { bubbles: true })); return true";
+        let argument = json!([selector, value]).to_string();
+        eventually(selector, || (self.run(script, &argument) == true).then_some(()));
+    }
+
+    /// Fills in the form for signing in, once it is shown, and submits it.
+    pub(super) fn sign_in(&self, user: &str, password: &str) {
+        self.fill("#sign-in [name=user]", user);
+        self.fill("#sign-in [name=password]", password);
+        self.click("#sign-in button");
+    }
+
+    /// Fills in the form of the open dialog by its fields' names, and returns the preview's text.
+    pub(super) fn preview(&self, fields: &[(&str, &str)]) -> String {
+        for (name, value) in fields {
+            self.fill(&format!("#change-form [name='{name}']"), value);
+        }
+        self.click("#change-preview");
+        self.dialog("preview")
+    }
+
+    /// Waits until the dialog shows its `form`, a `preview` or a `result`, or has `failed`, and
+    /// returns its text.
+    pub(super) fn dialog(&self, stage: &str) -> String {
+        let text = |stage: &str| self.texts(&format!("#change[data-stage={stage}]")).pop();
+        eventually(&format!("the dialog shows its {stage}"), || {
+            let failure = text("failed");
+            assert!(stage == "failed" || failure.is_none(), "the dialog says {failure:?}");
+            text(stage)
+        })
+    }
+
+    /// Applies the preview, and returns the result's text. It starts with a heading such as `Done`.
+    pub(super) fn try_apply(&self) -> String {
+        let preview = self.dialog("preview");
+        assert_eq!(self.texts("#change-apply:enabled").len(), 1, "{preview}");
+        self.click("#change-apply");
+        self.dialog("result")
+    }
+
+    /// Applies the preview, which must succeed. The result stays open.
+    pub(super) fn apply(&self) {
+        let result = self.try_apply();
+        assert!(result.starts_with("Done"), "{result}");
+    }
+
+    /// Undoes the change whose result is open, and closes the dialog.
+    pub(super) fn undo(&self) {
+        self.click("#change-undo");
+        self.apply();
+        self.click("#change-close");
     }
 
     /// Waits until the first element that matches has `part` in its text, and returns the text.

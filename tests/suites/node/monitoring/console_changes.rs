@@ -1,6 +1,12 @@
 //! Changes through the console: who may make them, and what the page then says.
 
-use std::{fs, io::{self, Read, Write}, net::{TcpListener, TcpStream}, process::Command, thread};
+use std::{
+    fs,
+    io::{self, Read, Write},
+    net::{TcpListener, TcpStream},
+    process::Command,
+    thread,
+};
 
 use millrace_net::client::{
     admin::{Admin, NewTopic},
@@ -77,14 +83,20 @@ fn each_reset_is_previewed_applied_and_undone_and_its_command_does_the_same() {
     producer.begin().and_then(|()| producer.send(&record("t", 0, b"f"), None)).expect("sent");
     producer.commit().expect("committed");
     eventually("the marker is written", || {
-        (read_partition(&broker.bootstrap(), ("t", 0), Isolation::Committed).len() == 6).then_some(())
+        (read_partition(&broker.bootstrap(), ("t", 0), Isolation::Committed).len() == 6)
+            .then_some(())
     });
     command::done(&broker, &["produce", "--topic=t", "--partition=0"], "g\nh\n");
     for (group, old, mut form, new) in [
         ("g", 3, json!({ "to": "earliest" }), &[0][..]),
         ("-g 'a' $(b)", 3, json!({ "to": "latest", "topic": "t" }), &[9, 0]),
         (HOSTILE, 3, json!({ "to": "shift", "value": -2 }), &[1]),
-        ("ü\u{202e}'\\", 3, json!({ "to": "offset", "value": 99, "topic": "t", "partition": 0 }), &[9]),
+        (
+            "ü\u{202e}'\\",
+            3,
+            json!({ "to": "offset", "value": 99, "topic": "t", "partition": 0 }),
+            &[9],
+        ),
         ("g", 3, json!({ "to": "time", "value": 1_500 }), &[0]),
         ("g", 6, json!({ "to": "skip", "topic": "t", "partition": 0 }), &[8]),
     ] {
@@ -121,7 +133,8 @@ fn each_reset_is_previewed_applied_and_undone_and_its_command_does_the_same() {
 
 #[test]
 fn only_the_consoles_own_page_under_a_local_name_changes_anything_and_only_while_auditing() {
-    let (broker, listener, mut admin) = start_open(&[("millrace.console.enable", "true"), INSECURE]);
+    let (broker, listener, mut admin) =
+        start_open(&[("millrace.console.enable", "true"), INSECURE]);
     let page = Page::new(&listener, "");
     let (_, order) = page.preview(RESET, &json!({ "group": "g", "to": "earliest" }));
     let status = |start: &str, headers: &str, body: &str| {
@@ -191,7 +204,8 @@ fn a_node_refuses_to_start_with_changes_that_other_hosts_could_abuse() {
         (&with_sasl, Some(("millrace.metrics.ssl.enable", "true")), ""),
     ] {
         let base = [CHANGES, (LISTENER, &public), ("millrace.console.enable", "true")];
-        let options = base.iter().chain(&more).fold(options.clone(), |all, it| all.with(it.0, it.1));
+        let options =
+            base.iter().chain(&more).fold(options.clone(), |all, it| all.with(it.0, it.1));
         let said = Broker::try_start(options).err().map(|it| it.stderr).unwrap_or_default();
         assert!(said.contains(refusal) && said.is_empty() == refusal.is_empty(), "{said}");
     }
@@ -230,7 +244,8 @@ fn a_password_or_a_token_becomes_the_users_own_login_and_nothing_else_does() {
     broker.restart_with(&[("millrace.console.listener.name", "mutual")]);
     let page = Page::new(&listener, &token);
     let body = json!({ "job": RESET, "form": form("g") });
-    let plan = eventually("it serves", || Some(page.post("preview", &body)).filter(|it| it.0 == 200)).1;
+    let plan =
+        eventually("it serves", || Some(page.post("preview", &body)).filter(|it| it.0 == 200)).1;
     assert!(plan.get("items").is_none() && plan["commands"][0].is_string(), "{plan}");
     assert_eq!(page.post("apply", &body).0, 403);
 }
@@ -350,7 +365,8 @@ fn a_browser_says_that_the_outcome_is_unknown_if_a_node_is_killed_during_a_chang
     browser.preview(&[("to", "earliest")]);
     let suspended = Suspended::new(secured.cluster.node(follower).pid()).expect("it runs");
     let node = secured.cluster.node(leader);
-    let stored = || node.segments("__consumer_offsets-0").iter().flat_map(fs::read).collect::<Vec<_>>();
+    let stored =
+        || node.segments("__consumer_offsets-0").iter().flat_map(fs::read).collect::<Vec<_>>();
     let before = stored();
     browser.click("#change-apply");
     eventually("the commit waits for the follower", || (stored() != before).then_some(()));
@@ -365,7 +381,8 @@ fn a_browser_says_that_the_outcome_is_unknown_if_a_node_is_killed_during_a_chang
     browser.click("#change-close");
     browser.click("#group-changes [data-job=reset-offsets]");
     browser.preview(&[("to", "latest")]);
-    let suspended = [2, 3].map(|id| Suspended::new(secured.cluster.node(id).pid()).expect("it runs"));
+    let suspended =
+        [2, 3].map(|id| Suspended::new(secured.cluster.node(id).pid()).expect("it runs"));
     browser.click("#change-apply");
     browser.dialog("applying");
     secured.cluster.node(1).kill();
@@ -395,7 +412,8 @@ fn a_browser_shows_hostile_names_as_text_and_lets_no_other_origin_make_a_change(
 
     // The strongest attacker needs no login, knows the whole request, and has no security policy.
     let (_broker, listener, mut open) = start_open(&[("millrace.console.enable", "true")]);
-    let (_, order) = Page::new(&listener, "").preview(RESET, &json!({ "group": "g", "to": "earliest" }));
+    let (_, order) =
+        Page::new(&listener, "").preview(RESET, &json!({ "group": "g", "to": "earliest" }));
     let attack = "const [url, body] = JSON.parse(arguments[0]); \
         const headers = { 'Content-Type': 'application/json', 'X-Requested-With': 'a' }; \
         const send = (mode) => fetch(url, { method: 'POST', mode, headers, body }); \

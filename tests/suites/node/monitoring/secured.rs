@@ -57,7 +57,10 @@ impl SecuredCluster {
         this.run("users set --user admin", PASSWORD);
         eventually("auditing is on", || {
             let settings = this.run("configs describe --broker-defaults", "");
-            settings.lines().any(|it| it.contains("audit.enable") && it.contains("true")).then_some(())
+            settings
+                .lines()
+                .any(|it| it.contains("audit.enable") && it.contains("true"))
+                .then_some(())
         });
         // A node that lists the topic also has the users and the setting.
         this.cluster.create_topic("orders", &[&[1, 2, 3], &[2, 3, 1], &[3, 1, 2]], &[]);

@@ -18,6 +18,7 @@ use super::{
 use crate::{
     admin::Status,
     client::error::{ClientError, Kind},
+    security::scram::new_salt,
     wire::ErrorCode,
 };
 
@@ -75,7 +76,9 @@ pub(super) fn run<J: Job>(order: Order, context: Context) -> Result<Value> {
 }
 
 fn new_action() -> Uuid {
-    uuid::Builder::from_random_bytes(crate::security::scram::random()).into_uuid()
+    let mut bytes = [0; 16];
+    bytes.iter_mut().zip(new_salt()).for_each(|(byte, random)| *byte = random);
+    uuid::Builder::from_random_bytes(bytes).into_uuid()
 }
 
 fn refusal(error: &ClientError) -> Refusal {

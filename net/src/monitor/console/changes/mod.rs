@@ -59,9 +59,16 @@ const JOBS: &[(&str, Runner)] = &[
 pub(super) struct Changes {
     config: Arc<BrokerConfig>,
     mode: Mode,
-    /// Once the node serves clients: a client of each listener of the mode, and the thread that
-    /// only applies plans.
-    connected: OnceLock<(Vec<OwnClient>, Workers)>,
+    /// It is set once the node serves clients.
+    connected: OnceLock<Connected>,
+}
+
+struct Connected {
+    /// One for each listener of the mode.
+    clients: Vec<OwnClient>,
+    /// The thread that only applies plans.
+    writer: Workers,
+    server: (String, bool),
 }
 
 impl Changes {
@@ -89,8 +96,9 @@ impl Changes {
             let (index, security) = (it.index(), it.without_login().clone());
             OwnClient::new(&self.config, index, addresses[index], shards, security)
         });
-        let workers = Workers::new(own.clone(), 1, CONSOLE_CHANGES_QUEUE);
-        self.connected.get_or_init(|| (clients.collect(), workers));
+        let writer = Workers::new(own.clone(), 1, CONSOLE_CHANGES_QUEUE);
+        let server = self.server(addresses);
+        self.connected.get_or_init(|| Connected { clients: clients.collect(), writer, server });
     }
 
     /// Who the user is, and what the page offers.
@@ -123,10 +131,10 @@ impl Changes {
             return Err(Refusal::new(Status::UNAUTHORIZED, "Sign in to make changes."));
         }
         let starting = || Refusal::unavailable("The node is starting.");
-        let (clients, writer) = self.connected.get().ok_or_else(starting)?;
+        let Connected { clients, writer, server } = self.connected.get().ok_or_else(starting)?;
         let is_preview = request.path() == PREVIEW;
         let ways = self.ways(clients, request, &viewer);
-        let context = Context { viewer, is_preview, ways, shows_records, server: self.server() };
+        let context = Context { viewer, is_preview, ways, shows_records, server: server.clone() };
         let (promise, reply) = Reply::later();
         let workers = if is_preview { readers } else { writer };
         let submitted = workers.submit(Box::new(move |_| {
@@ -147,7 +155,7 @@ impl Changes {
         if clients.is_empty() {
             return Err("This console cannot log in as you, because it has no listener with SASL.");
         }
-        if !AUDITING_IS_ON {
+        if !viewer.audit().is_on() {
             return Err("The console changes nothing while the audit log is off. It needs \
                         millrace.audit.enable=true, and every node at version 0.8.0 or later.");
         }
@@ -160,12 +168,13 @@ impl Changes {
     }
 
     /// A listener for commands: one that is not only for brokers, if there is one.
-    fn server(&self) -> (String, bool) {
+    fn server(&self, addresses: &[SocketAddr]) -> (String, bool) {
         let (listeners, inner) = (&self.config.listeners, self.config.inter_broker_index());
         let index = (0..listeners.len()).find(|it| *it != inner).unwrap_or(inner);
         let it = &listeners[index];
-        let address = address_text(&it.advertised_host, it.advertised_port);
-        (address, it.protocol != SecurityProtocol::Plaintext)
+        let port =
+            if it.advertised_port == 0 { addresses[index].port() } else { it.advertised_port };
+        (address_text(&it.advertised_host, port), it.protocol != SecurityProtocol::Plaintext)
     }
 }
 

@@ -1,10 +1,10 @@
 //! The job that resets a group's offsets, or skips one record.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use millrace_engine::{
     acl::{Operation, ResourceType},
-    text::iso8601,
+    text::utc,
 };
 use serde::Deserialize;
 use serde_json::json;
@@ -217,6 +217,10 @@ impl Reset {
         };
         vec![command.flag("execute")]
     }
+}
+
+fn iso8601(time_ms: i64) -> String {
+    format!("{:.3}", utc(Duration::from_millis(time_ms.try_into().unwrap_or(0))))
 }
 
 fn nested<'a>(offsets: impl Iterator<Item = (&'a Key, Option<i64>)>) -> Each {

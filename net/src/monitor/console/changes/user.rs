@@ -14,6 +14,7 @@ use crate::{
     },
     limits::CONSOLE_CHANGE_CALL_TIMEOUT_MS,
     monitor::own_client::OwnClient,
+    wire::Forwarded,
 };
 
 /// One way to reach the cluster as the user: a listener, and a login there.
@@ -70,7 +71,8 @@ impl User {
 }
 
 fn links((client, login): &Way, viewer: &Viewer, action: Uuid) -> Links {
-    let mut config = client.config("millrace-console", CONSOLE_CHANGE_CALL_TIMEOUT_MS);
-    config.origin = Some(Origin { address: viewer.address(), action });
-    client.links_with(config, login)
+    let mut config = client.config("millrace-console");
+    config.forwarded =
+        Some(Forwarded { action_id: action.into_bytes(), address: viewer.address() });
+    client.links_with(config, login, CONSOLE_CHANGE_CALL_TIMEOUT_MS)
 }
