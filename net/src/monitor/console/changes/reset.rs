@@ -20,6 +20,9 @@ use crate::{
     limits::{CONSOLE_BATCH_BYTES, CONSOLE_FETCH_BYTES, CONSOLE_ROWS},
 };
 
+const FORGETS: &str = "The group forgets its delivery counts, and which later records it has \
+    finished. An undo does not restore those.";
+
 type Key = (Arc<str>, i32);
 
 /// New offsets. `None` deletes the committed one.
@@ -87,11 +90,7 @@ impl Job for Reset {
         let mut undo = nested(new.keys().map(|key| (key, old(key))));
         if kind == GroupKind::Share {
             undo.values_mut().for_each(|it| it.retain(|_, old| old.is_some()));
-            warnings.push(
-                "The group forgets its delivery counts, and which later records it has \
-                           finished. An undo does not restore those."
-                    .to_owned(),
-            );
+            warnings.push(FORGETS.to_owned());
         }
         let to = if self.to == To::Skip { To::Offsets } else { self.to };
         let share = kind == GroupKind::Share;
@@ -115,13 +114,12 @@ impl Job for Reset {
         let (admin, group) = (&mut user.admin, &self.group);
         let stored = (!stored.is_empty()).then(|| admin.reset_offsets(group, kind, &stored));
         let deleted = (!deleted.is_empty()).then(|| admin.delete_group_offsets(group, &deleted));
-        let result =
-            |(key, new): (&Key, &Option<i64>)| match if new.is_some() { &stored } else { &deleted }
-            {
-                Some(Ok(errors)) => errors.get(key).cloned().map_or(Ok(()), Err),
-                Some(Err(error)) => Err(error.clone()),
-                None => Ok(()),
-            };
+        let result = |(key, new): (&Key, &Option<i64>)| {
+            let call = if new.is_some() { &stored } else { &deleted };
+            let error =
+                call.as_ref().and_then(|it| it.as_ref().map_or_else(Some, |it| it.get(key)));
+            error.cloned().map_or(Ok(()), Err)
+        };
         Ok(new.iter().map(result).collect())
     }
 }
@@ -149,16 +147,18 @@ impl Reset {
         deleted.retain(|_| self.to == To::Offsets);
         let partitions: Partitions = match (self.to, self.topic.as_deref(), self.partition) {
             (To::Offsets, ..) => given.keys().cloned().collect(),
-            (_, Some(topic), Some(index)) => [(topic.into(), index)].into_iter().collect(),
-            (To::Skip, ..) | (_, None, Some(_)) => {
+            (To::Skip, _, None) | (_, None, Some(_)) => {
                 return Err(ClientError::invalid("Choose a topic and one of its partitions."));
             }
-            (_, Some(topic), None) => user
-                .topic(topic)?
-                .partitions
-                .iter()
-                .map(|it| (topic.into(), it.partition))
-                .collect(),
+            (_, Some(topic), chosen) => {
+                let all = user.topic(topic)?.partitions.into_iter().map(|it| it.partition);
+                let some = all.filter(|it| chosen.is_none_or(|chosen| chosen == *it));
+                let some: Partitions = some.map(|it| (topic.into(), it)).collect();
+                if some.is_empty() {
+                    return Err(ClientError::invalid("The topic has no such partition."));
+                }
+                some
+            }
             (_, None, None) => committed.keys().cloned().collect(),
         };
         let target = match self.to {
