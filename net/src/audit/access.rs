@@ -99,7 +99,8 @@ impl AuditLog {
         resource: &dyn Display,
     ) {
         if self.is_on() {
-            let (api, resource) = (format!("{api:?}"), resource.to_string());
+            let api = format!("{api:?}");
+            let resource = resource.to_string();
             let body = || event::denial(actor, &api, operation, &resource);
             self.merge(Kind::Denial, &(actor, &api, operation, &resource), body);
         }
@@ -113,7 +114,8 @@ impl AuditLog {
         let now = Stamp::once();
         let first = {
             let Repeats { seen, bytes, dropped } = &mut *lock(&self.0.repeats);
-            let (key, bytes) = (seen.hasher().hash_one((kind, key)), &mut bytes[kind as usize]);
+            let key = seen.hasher().hash_one((kind, key));
+            let bytes = &mut bytes[kind as usize];
             match seen.entry(key) {
                 Entry::Occupied(known) => {
                     let repeats = known.into_mut().1.get_or_insert(Stamp { count: 0, ..now });

@@ -74,7 +74,8 @@ impl AuditLog {
         }
         let Event { actor, operation, .. } = event;
         let (user, host) = (Quoted(&actor.user), actor.host());
-        let (status, resources) = (event.status().1, event.resources_text(AUDIT_LINE_CHARS));
+        let (_, status) = event.status();
+        let resources = event.resources_text(AUDIT_LINE_CHARS);
         notice!(
             info: "millrace: audit: change: user={user} host={host} api={operation} \
                    status={status} resources={resources}"

@@ -64,7 +64,8 @@ impl Queue {
         }
         // While the topic is known to be late, a wait would only slow down every change.
         let mut waiter = waiter.filter(|_| waiting.delay() < AUDIT_COMMIT_WAIT);
-        let (since, last) = (Instant::now(), records.len());
+        let since = Instant::now();
+        let last = records.len();
         for (number, record) in (1..).zip(records) {
             waiting.bytes += record.len();
             let entry = Entry { record, since, _waiter: waiter.take_if(|_| number == last) };
@@ -92,7 +93,8 @@ impl Queue {
         loop {
             let (bell, rung) = oneshot::channel();
             {
-                let (mut waiting, mut bytes) = (lock(&self.waiting), 0);
+                let mut waiting = lock(&self.waiting);
+                let mut bytes = 0;
                 if !waiting.entries.is_empty() {
                     let records = waiting.entries.iter().map(|it| &it.record).take_while(|it| {
                         bytes += it.len();

@@ -120,7 +120,8 @@ async fn serve(
     is_refused: bool,
 ) {
     let _only_costs_latency = stream.set_nodelay(true);
-    let (tls, audit) = (site.security.registry_tls(), site.security.audit().clone());
+    let tls = site.security.registry_tls();
+    let audit = site.security.audit().clone();
     let opening = admin::open(stream, address, tls, REGISTRY_LISTENER, audit);
     let Ok(Some((stream, client))) = time::timeout(REGISTRY_TIMEOUT, Box::pin(opening)).await
     else {

@@ -73,7 +73,8 @@ impl AuditTopic {
     }
 
     async fn write(&self, partition: usize) {
-        let (queue, mut failures) = (self.log.queue(partition), Failures::default());
+        let queue = self.log.queue(partition);
+        let mut failures = Failures::default();
         loop {
             let records = queue.oldest().await;
             match Box::pin(self.append(partition, &records, failures.0.is_some())).await {
@@ -111,9 +112,9 @@ impl AuditTopic {
         }
         let image = self.broker.image();
         let Some(topic) = image.topic(AUDIT_TOPIC).filter(|it| image.is_audit_log(it)) else {
-            // After turning auditing off, an operator has deleted the topic.
             return match self.log.is_on() {
                 true => Err(format!("{AUDIT_TOPIC} is missing, or has other settings; delete it")),
+                // An operator has turned auditing off, and has deleted the topic.
                 false => Ok(()),
             };
         };
