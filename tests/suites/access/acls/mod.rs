@@ -2,7 +2,9 @@
 //! is the super user, and a SASL listener for the users under test.
 
 mod admin;
+mod audit;
 mod dead_letters;
+mod forwarded;
 mod lifecycle;
 mod matrix;
 mod node_lists;
@@ -102,13 +104,16 @@ impl Client {
     }
 
     fn login(address: SocketAddr, user: &str) -> Self {
-        let mut client = Self::anonymous(address);
+        Self::anonymous(address).log_in(user)
+    }
+
+    fn log_in(mut self, user: &str) -> Self {
         let handshake = filled!(SaslHandshakeRequest { mechanism: "PLAIN".into() });
-        assert_eq!(client.ask(1, &handshake).error_code, 0);
+        assert_eq!(self.ask(1, &handshake).error_code, 0);
         let login =
             filled!(SaslAuthenticateRequest { auth_bytes: format!("\0{user}\0secret").into() });
-        assert_eq!(client.ask(2, &login).error_code, 0, "{user}");
-        client
+        assert_eq!(self.ask(2, &login).error_code, 0, "{user}");
+        self
     }
 
     fn send(&mut self, frame: &[u8]) -> Chain {
@@ -118,10 +123,14 @@ impl Client {
         Chain::from(Slice::copy_of(&response))
     }
 
-    fn exchange<R: Request>(&mut self, version: i16, request: &R) -> Chain {
+    fn frame<R: Request>(version: i16, request: &R) -> Vec<u8> {
         let header = RequestHeader { key: R::API, version, correlation_id: 1, client_id: None };
         let frame = Encoder::new(Pool::new(1 << 20)).request(&header, request).expect("a request");
-        self.send(&frame.to_vec())
+        frame.to_vec()
+    }
+
+    fn exchange<R: Request>(&mut self, version: i16, request: &R) -> Chain {
+        self.send(&Self::frame(version, request))
     }
 
     fn ask<R: for<'r> Request<Response<'r> = T>, T>(&mut self, version: i16, request: &R) -> T {
