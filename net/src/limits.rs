@@ -511,7 +511,7 @@ pub(crate) const HTTP_LOGIN_PAUSE: Duration = Duration::from_millis(100);
 /// The wrong passwords of all users at one address within this many such pauses.
 pub(crate) const HTTP_LOGIN_FAILURES: u32 = 10;
 
-/// How long a change waits for the latest metadata, from which its audit event takes the old values.
+/// How long a change waits for the latest metadata, which has the old values of its audit event.
 pub(crate) const AUDIT_METADATA_WAIT_MS: i32 = 1_000;
 
 /// A request's audit event reads no further group's old offsets once it has this many.

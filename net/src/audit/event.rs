@@ -107,7 +107,7 @@ impl Outcome {
         }
     }
 
-    pub(super) fn is_denial(&self) -> bool {
+    pub(crate) fn is_denial(&self) -> bool {
         matches!(self, Self::Failure(code) if code.ends_with("AUTHORIZATION_FAILED"))
     }
 

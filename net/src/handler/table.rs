@@ -27,7 +27,7 @@ macro_rules! typed_row {
     ($key:ident, $permission:expr, Traffic, $($rest:tt)*) => {
         typed_row!(@ $key, $permission, Traffic, typed_call, $($rest)*)
     };
-    (@ $key:ident, $permission:expr, $effect:ident, $call:ident, $factor:literal, $handler:path) => {
+    (@ $key:ident, $permission:expr, $effect:tt, $call:ident, $factor:literal, $handler:path) => {
         Row {
             api_key: ApiKey::$key,
             kind: Kind::Plain,
@@ -451,12 +451,8 @@ mod tests {
         ];
         for row in ROWS {
             let is_other = others.contains(&row.api_key);
-            assert_eq!(
-                (row.effect == Effect::Reads) == looks(row.permission),
-                !is_other,
-                "{:?}",
-                row.api_key
-            );
+            let is_expected = (row.effect == Effect::Reads) == looks(row.permission);
+            assert_eq!(is_expected, !is_other, "{:?}", row.api_key);
         }
     }
 }

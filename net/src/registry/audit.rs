@@ -4,6 +4,7 @@ use millrace_engine::types::lean::LeanCollect;
 use serde_json::{Value, json};
 
 use super::{
+    keys::Dek,
     record::{Fields, Key, Record, number},
     request::Request,
     store::{Store, Version},
@@ -108,8 +109,8 @@ pub(super) fn changes_of(store: &Store, records: &[Record]) -> Vec<Resource> {
                 (CONTEXT, context, json!({ "old": old }))
             }
             Key::Encryption(id) => {
-                let dek = id.dek.as_ref().map(|it| {
-                    json!({ "subject": it.subject, "algorithm": it.algorithm, "version": it.version })
+                let dek = id.dek.as_ref().map(|Dek { subject, algorithm, version }| {
+                    json!({ "subject": subject, "algorithm": algorithm, "version": version })
                 });
                 let mut data = dek.unwrap_or_default();
                 data["old"] = store.keys().get(id).map(values).into();

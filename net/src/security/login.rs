@@ -6,7 +6,8 @@ use std::{
     sync::Arc,
 };
 
-use millrace_engine::{io::Clock, meta::Image, types::uuid_text};
+use millrace_engine::{io::Clock, meta::Image};
+use uuid::Uuid;
 
 use super::{
     ListenerSecurity,
@@ -103,7 +104,8 @@ impl Login {
     /// The first claim lasts, so that no later request widens the connection's rights.
     pub(crate) fn note_forwarded(&self, claim: Option<Forwarded>) {
         if let Some(claim) = claim {
-            self.forwarded.get_or_init(|| (claim.address, uuid_text(&claim.action_id)));
+            self.forwarded
+                .get_or_init(|| (claim.address, Uuid::from_bytes(claim.action_id).to_string()));
         }
     }
 

@@ -28,7 +28,7 @@ pub fn broker_definition(name: &str) -> Option<&'static Definition> {
     })
 }
 
-/// Whether `name` is a known setting of any resource, and no secret. An unknown one may be a secret.
+/// Whether `name` is a setting of any resource that is known not to be a secret.
 #[must_use]
 pub fn is_public_setting(name: &str) -> bool {
     let tables = [TOPIC_DEFINITIONS, GROUP_DEFINITIONS];

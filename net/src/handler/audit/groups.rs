@@ -101,7 +101,9 @@ fn offsets_in<'a>(request: &'a OffsetCommitRequest, image: &'a Image) -> Listed<
 
 impl Audited<OffsetCommitResponse> for OffsetCommitRequest {
     fn is_change(&self, broker: &Broker) -> bool {
-        self.generation_id_or_member_epoch < 0 && broker.image().is_auditing()
+        self.generation_id_or_member_epoch < 0
+            && !self.topics.is_empty()
+            && broker.image().is_auditing()
     }
 
     fn reads(&self, image: &Image) -> Reads {
@@ -124,11 +126,12 @@ impl Audited<OffsetCommitResponse> for OffsetCommitRequest {
         let offsets = paired(offsets_in(self, &image), results, 0);
         let known = changes.before.groups.get(&*self.group_id);
         let old = |(topic, index): Key<'_>| known?.get(topic, index);
-        let moves_back = offsets.iter().any(|(key, (new, _))| Some(*new) < old(*key));
-        let is_stored = offsets.values().any(|(_, code)| *code == 0);
+        let may_move_back =
+            known.is_none() || offsets.iter().any(|(key, (new, _))| Some(*new) < old(*key));
+        let outcome = offsets.values().map(|(_, code)| code.unsigned_abs()).min().unwrap_or(0);
         let now_ns = broker.shard.env().monotonic_ns();
-        let is_repeat = peer.recent_commits.repeats(&self.group_id, is_stored, now_ns);
-        if moves_back || !is_repeat || peer.login.forwarded().is_some() {
+        let is_repeat = peer.recent_commits.repeats(&self.group_id, outcome, now_ns);
+        if may_move_back || !is_repeat || peer.login.forwarded().is_some() {
             add_offsets(changes, (GROUP, &*self.group_id), offsets);
         }
     }

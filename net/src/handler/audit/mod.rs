@@ -33,7 +33,7 @@ fn listed<'a, T, P: 'a, V>(
     all
 }
 
-/// [`listed`] for the usual lists: the field with a topic's name, and that with a partition's value.
+/// [`listed`] for the usual lists: it takes the fields of a topic's name and a partition's value.
 macro_rules! by_partition {
     ($topics:expr, $name:ident, $value:ident) => {
         $crate::handler::audit::listed(

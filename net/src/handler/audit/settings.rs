@@ -119,7 +119,8 @@ impl Audited<AlterClientQuotasResponse> for AlterClientQuotasRequest {
         let codes = codes.collect_map();
         for entry in &self.entries {
             let parts = entry.entity.iter().map(|it| (&*it.entity_type, it.entity_name.as_deref()));
-            let (entity, parts) = (Entity::parse(parts.clone()).ok(), parts.collect_map());
+            let entity = Entity::parse(parts.clone()).ok();
+            let parts = parts.collect_map();
             let values = |image: &Image| -> Value {
                 let own = entity.as_ref().map(|it| image.quotas().of(it.as_deref()));
                 let of = |name: &str| Some(own.as_ref()?.iter().find(|it| it.0.name() == name)?.1);

@@ -2,13 +2,10 @@
 
 use std::net::SocketAddr;
 
-use millrace_engine::{
-    acl::{
-        Operation::{All, Write},
-        PermissionType::{Allow, Deny},
-        ResourceType::{Group, Topic},
-    },
-    types::uuid_text,
+use millrace_engine::acl::{
+    Operation::{All, Write},
+    PermissionType::{Allow, Deny},
+    ResourceType::{Group, Topic},
 };
 use millrace_net::wire::{
     ApiKey, Forwarded,
@@ -79,7 +76,7 @@ fn the_browsers_address_only_narrows_rights_and_reaches_the_events() {
     for (event, browser) in [(&events[1], "198.51.100.1"), (&rig.denials(1)[0], "192.0.2.1")] {
         assert_eq!(event["unmapped"]["browser_ip"], browser);
         assert_eq!(event["src_endpoint"]["ip"], "127.0.0.1");
-        assert_eq!(event["api"]["request"]["uid"], uuid_text(&ACTION));
+        assert_eq!(event["api"]["request"]["uid"], "07070707-0707-0707-0707-070707070707");
     }
 
     // The coordinator matches a member's pattern later, and by itself.

@@ -2,7 +2,7 @@
 
 use millrace_engine::batch::{BatchBuilder, BatchOptions, Codec, NewRecord, for_each_record};
 use millrace_net::client::admin::{AlterOp, Resource};
-use millrace_tests::suspend::Suspended;
+use millrace_tests::{audit_log, command, suspend::Suspended};
 
 use super::{consumer::batches, *};
 
@@ -95,7 +95,8 @@ fn letters_wait_through_a_kill_until_their_topic_has_opted_in() {
 fn the_topic_is_created_only_if_its_name_has_the_prefix() {
     let options =
         Options::default().with("errors.deadletterqueue.auto.create.topics.enable", "true");
-    let (_broker, at) = start_with(options, 1, &[(NAMED.0, "payments")]);
+    let (broker, at) = start_with(options, 1, &[(NAMED.0, "payments")]);
+    command::done_saying(&broker, &Vec::from_iter(audit_log::TURN_ON.split(' ')), "");
     append(at, &[1]);
     let mut consumer = Consumer::new(at);
     assert_eq!(consumer.poll(), [(0..1, 1)]);
@@ -104,6 +105,10 @@ fn the_topic_is_created_only_if_its_name_has_the_prefix() {
     assert_eq!(consumer.poll(), []);
     assert_eq!(letters(at, 1), [letter("null:null", 0, 1, REJECTED)]);
     assert!(connect(at).end_offset("payments", 0).is_err());
+    audit_log::wait_for(&broker.bootstrap(), 0, |events| {
+        let mut created = events.iter().filter(|it| it["api"]["operation"] == "AutoCreateTopic");
+        created.any(|it| it["resources"][0]["name"] == LETTERS)
+    });
 }
 
 #[test]

@@ -1,6 +1,10 @@
 //! Reads the state that a request is about to change.
 
-use std::{collections::BTreeMap, pin::Pin, pin::pin, sync::Arc};
+use std::{
+    collections::BTreeMap,
+    pin::{Pin, pin},
+    sync::Arc,
+};
 
 use millrace_engine::{
     group::{
@@ -89,7 +93,8 @@ impl Before {
             Reads::Groups(groups) => before.read_groups(broker, groups).await,
             Reads::Logs(logs) => before.log_starts = log_starts(broker, &before.image, logs).await,
             Reads::Commit(fetch) => {
-                let (group, placed) = (fetch.group.clone(), Signal::default());
+                let group = fetch.group.clone();
+                let placed = Signal::default();
                 let mut reading = pin!(committed(broker, fetch, &placed));
                 // The response waits for earlier commits, with which this one is to share an fsync.
                 let early = race(reading.as_mut(), placed.wait()).await;
@@ -104,7 +109,8 @@ impl Before {
     }
 
     async fn read_groups(&mut self, broker: &Broker, groups: Vec<String>) {
-        let (image, mut count) = (&*self.image, 0);
+        let image = &*self.image;
+        let mut count = 0;
         let take = |place: usize, offsets: Option<Offsets>| {
             count += offsets.iter().flat_map(|it| it.topics.values()).flatten().count();
             self.groups.extend(offsets.map(|it| (groups[place].clone(), it)));

@@ -49,7 +49,8 @@ pub(in crate::handler) async fn audited<Q: Audited<R>, R>(
     reads: Reads,
     serve: impl Future<Output = R>,
 ) -> R {
-    let (broker, mut response) = (call.broker, None);
+    let broker = call.broker;
+    let mut response = None;
     let before = Before::read(broker, reads, pin!(async { response = Some(serve.await) })).await;
     let response = response.expect("the handler has run");
     if before.image.is_auditing() || broker.image().is_auditing() {
@@ -80,7 +81,8 @@ pub(in crate::handler) fn record_automatic_creation(
     name: &str,
     code: ErrorCode,
 ) {
-    let (image, outcome) = (broker.image(), Outcome::of_code(code.code()));
+    let image = broker.image();
+    let outcome = Outcome::of_code(code.code());
     if image.is_auditing() && !matches!(outcome, Outcome::Failure(_)) {
         let new = image.topic(name).map_or_else(|| json!({}), |it| topic_values(it));
         let data = json!({ "old": null, "new": new });

@@ -69,7 +69,7 @@ fn a_topic_is_followed_from_its_creation_to_its_deletion() {
     let lookup = filled!(MetadataRequest { topics: Some(topics) });
     (0..2).for_each(|_| drop(root.ask(12, &lookup)));
 
-    let topic = |count, settings| json!({"partitions": count, "replication_factor": 1, "settings": settings});
+    let topic = |n, own| json!({"partitions": n, "replication_factor": 1, "settings": own});
     let own = json!({"retention.ms": "-1"});
     let events = rig.events();
     assert_rows(
@@ -78,13 +78,16 @@ fn a_topic_is_followed_from_its_creation_to_its_deletion() {
             ["IncrementalAlterConfigs", "Broker", "",
                 {"old": {"millrace.audit.enable": null}, "new": {"millrace.audit.enable": "true"}}],
             ["CreateTopics", "Topic", "t", {"old": null, "new": topic(1, &own)}],
-            ["CreatePartitions", "Topic", "t", {"old": {"partitions": 1}, "new": {"partitions": 2}}],
+            ["CreatePartitions", "Topic", "t",
+                {"old": {"partitions": 1}, "new": {"partitions": 2}}],
             ["CreatePartitions", "Topic", "t", {"old": {"partitions": 2}, "new": {"partitions": 2},
                 "status_code": "INVALID_PARTITIONS"}],
             ["DeleteRecords", "Topic", "t",
                 {"partition": 1, "old": {"start_offset": 0}, "new": {"start_offset": 3}}],
-            ["AlterMirrors", "Topic", "t", {"old": {"mirror": "open"}, "new": {"mirror": "fenced"}}],
-            ["AlterMirrors", "Topic", "t", {"old": {"mirror": "fenced"}, "new": {"mirror": "open"}}],
+            ["AlterMirrors", "Topic", "t",
+                {"old": {"mirror": "open"}, "new": {"mirror": "fenced"}}],
+            ["AlterMirrors", "Topic", "t",
+                {"old": {"mirror": "fenced"}, "new": {"mirror": "open"}}],
             ["DeleteTopics", "Topic", "t", {"old": topic(2, &own), "new": null}],
             ["AutoCreateTopic", "Topic", "auto", {"old": null, "new": topic(1, &json!({}))}],
         ]),
@@ -154,13 +157,15 @@ fn settings_have_their_old_values_and_no_secret_is_copied() {
                 "new": {"retention.ms": "7", "segment.ms": null}}],
             [alter, "BrokerLogger", "1", {"old": {"root": "INFO"}, "new": {"root": "DEBUG"}}],
             [alter, "Broker", "1", {"old": {jaas: null, "ssl.key.password": null},
-                "new": {jaas: hidden, "ssl.key.password": hidden}, "status_code": "INVALID_REQUEST"}],
+                "new": {jaas: hidden, "ssl.key.password": hidden},
+                "status_code": "INVALID_REQUEST"}],
             [alter, "Broker", "", {"old": {url: null}, "new": {url: hidden},
                 "status_code": "INVALID_REQUEST"}],
             [alter, "Broker", "", {"old": {"plugin.token": null}, "new": {"plugin.token": hidden}}],
             [alter, "Broker", "", {"old": {"plugin.token": hidden}, "new": {"plugin.token": null}}],
             ["CreateTopics", "Topic", "u", {"old": null, "status_code": "INVALID_CONFIG",
-                "new": {"partitions": -1, "replication_factor": -1, "settings": {"token": hidden}}}],
+                "new": {"partitions": -1, "replication_factor": -1,
+                    "settings": {"token": hidden}}}],
             ["AlterUserScramCredentials", "User", "eve",
                 {"old": null, "new": {"mechanism": "SCRAM-SHA-256", "iterations": 4096}}],
         ]),
