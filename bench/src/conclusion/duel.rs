@@ -51,14 +51,21 @@ impl<'d, 'r> Duel<'d, 'r> {
             .then(|| Ratio { value, range: ratio_range(&first, &other) })
     }
 
-    /// The side whose `percentile` is lower by more than the noise.
-    fn lower(&self, percentile: Percentile) -> Option<&'r str> {
+    /// The lower and the higher entry, if their `percentile` differs by more than the noise.
+    fn in_order(&self, percentile: Percentile) -> Option<[&'d Entry<'r>; 2]> {
         let Ratio { value, range } = self.ratio(percentile)?;
         match range? {
-            (low, _) if low > 1.0 && value > SAME => Some(self.first.side()),
-            (_, high) if high < 1.0 && value * SAME < 1.0 => Some(self.other.side()),
+            (low, _) if low > 1.0 && value > SAME => Some([self.first, self.other]),
+            (_, high) if high < 1.0 && value * SAME < 1.0 => Some([self.other, self.first]),
             _ => None,
         }
+    }
+
+    /// The side whose `percentile` is lower, unless the other does as well with other settings.
+    fn lower(&self, percentile: Percentile) -> Option<&'r str> {
+        let [lower, higher] = self.in_order(percentile)?;
+        let is_lower = percentile.of(lower.point).median < percentile.of(higher.quickest).median;
+        is_lower.then(|| lower.side())
     }
 
     /// The sides that fell behind the rate.
@@ -94,6 +101,7 @@ impl<'d, 'r> Duel<'d, 'r> {
             }
             (.., [Some(side), None]) => won(side, "is faster at p50"),
             (.., [None, Some(side)]) => won(side, "is faster at p99"),
+            _ if self.in_order(Percentile::P50).is_some() => Sentence::new("the settings decide"),
             (.., [None, None]) => Sentence::new("the difference is within the noise"),
         }
     }

@@ -7,7 +7,7 @@ use std::cmp::Reverse;
 
 use super::{invalid_reason, sides};
 use crate::{
-    advice::judge::{is_tie, records_per_s, settings_of, target_of},
+    advice::judge::{SAME, is_tie, records_per_s, settings_of, target_of},
     figure::Span,
     result::{Guarantee, Repetition, RunResult, TargetResult},
     scenario::{Mode, Scenario, is_guarantee_setting, setting_name},
@@ -114,6 +114,8 @@ pub(crate) struct Entry<'r> {
     pub(crate) counts: bool,
     /// The points that cannot be told from it.
     pub(crate) ties: Vec<&'r TargetResult>,
+    /// Its point with the lowest p50, which may have a worse p99.
+    pub(crate) quickest: &'r TargetResult,
 }
 
 impl<'r> Entry<'r> {
@@ -121,7 +123,7 @@ impl<'r> Entry<'r> {
         target_of(self.point)
     }
 
-    /// The highest rate or the lowest p99 wins. Among latencies that tie, the lowest p50 decides.
+    /// The highest rate or the lowest p99 wins. Among equal p99s, the lowest p50 decides.
     fn best(run: &RunResult, own: &[&'r TargetResult], seeks_rate: bool) -> Option<Self> {
         let figure = |it| if seeks_rate { records_per_s(it) } else { Percentile::P99.of(it) };
         let median = |it| Percentile::P50.of(it).median;
@@ -131,13 +133,18 @@ impl<'r> Entry<'r> {
         let cost = |it| if seeks_rate { -figure(it).median } else { figure(it).median.abs() };
         tied.sort_by(|one, other| cost(*one).total_cmp(&cost(*other)));
         let Some(best) = tied.first().map(|it| figure(*it)) else {
-            return Some(Self { point: own.first()?, counts: false, ties: Vec::new() });
+            let point = own.first()?;
+            return Some(Self { point, counts: false, ties: Vec::new(), quickest: point });
         };
+        let quickest = *tied.iter().min_by(|one, other| median(one).total_cmp(&median(other)))?;
         tied.retain(|it| best.median.is_nan() || is_tie(figure(*it), best));
         if !seeks_rate {
+            // One slow repetition makes a point tie with those that have several times its p99.
+            let is_worse = |it| figure(it).median > best.median * SAME;
             tied.sort_by(|one, other| median(*one).total_cmp(&median(*other)));
+            tied.sort_by_key(|it| is_worse(*it));
         }
-        Some(Self { point: tied.remove(0), counts: true, ties: tied })
+        Some(Self { point: tied.remove(0), counts: true, ties: tied, quickest })
     }
 }
 

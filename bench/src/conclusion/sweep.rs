@@ -7,6 +7,7 @@ use super::{
     sentence::Sentence,
 };
 use crate::{
+    advice::judge::is_tie,
     figure::{RATE, Span},
     result::{RunResult, TargetResult},
     units,
@@ -84,7 +85,17 @@ fn faster(duel: &Duel<'_, '_>, further: &[Row<'_>]) -> Sentence {
             format!(". Use {}", Vec::from_iter(each).join(", and "))
         }
     };
-    sentence.text(advice).text(exceptions(duel, further))
+    let medians = String::from_iter(counted.iter().filter_map(|it| lowest_median(it)));
+    sentence.text(advice).text(medians).text(exceptions(duel, further))
+}
+
+/// A sentence on the settings that trade some of the p99 for a clearly lower p50.
+fn lowest_median(entry: &Entry<'_>) -> Option<String> {
+    let [p50, p99] = Percentile::BOTH.map(|it| it.of(entry.quickest));
+    let [median, tail] = [p50, p99].map(|it| units::duration(it.median));
+    let (side, settings) = (entry.side(), points::text(&choices(entry.quickest)));
+    (!is_tie(p50, Percentile::P50.of(entry.point)))
+        .then(|| format!(". With {settings}, {side} has a lower p50, {median}, at a p99 of {tail}"))
 }
 
 /// A sentence on the `further` rows in which a side falls behind, or in which another one leads.

@@ -94,7 +94,7 @@ impl Best<'_> {
 /// The best valid point of each target and each set of conditions, the safest guarantee first.
 pub(crate) fn bests<'r>(all: &[Series<'r>]) -> Vec<Best<'r>> {
     let best = |entry: Entry<'r>, seeks_rate| {
-        let Entry { point, ties, counts } = entry;
+        let Entry { point, ties, counts, .. } = entry;
         let has_it = |it: &&Series<'r>| it.points.iter().any(|it| std::ptr::eq(*it, point));
         let series = all.iter().find(has_it).filter(|_| counts)?;
         let side = series.view.name.clone();

@@ -88,6 +88,30 @@ fn each_guarantee_has_its_winner_its_settings_and_its_exceptions() {
 }
 
 #[test]
+fn no_side_loses_with_settings_that_are_not_its_best() {
+    // Without linger, `a` has its lowest p50 and its worst p99. With it, one repetition is slow.
+    let run = |b_us: f64| {
+        let mut run = fair(&["a", "b"], |side, _| Some(if side == "a" { 100.0 } else { 900.0 }));
+        for point in &mut run.targets {
+            let (p50, p99s) = match (&point.name[..1], &point.name[point.name.len() - 2..]) {
+                ("a", "=0") => (600.0, [17e3; 3]),
+                ("a", "=5") => (3e3, [6e3, 6e3, 99e3]),
+                ("b", "=5") => (b_us, [7e3; 3]),
+                _ => (9e3, [25e3; 3]),
+            };
+            for (it, p99) in point.repetitions.iter_mut().zip(p99s) {
+                (it.ack_p50_us, it.ack_p99_us) = (Some(p50), Some(p99));
+            }
+        }
+        answer(&run).remove(0)
+    };
+    let line = run(4e3);
+    assert!(line.contains("a is faster at p50: ack p50 and p99 are 3 ms and 6 ms on a"), "{line}");
+    assert!(line.contains("linger.ms=0, a has a lower p50, 600 \u{b5}s, at a p99 of 17 ms"));
+    assert!(run(2e3).contains("(rate=10000), the settings decide: "), "{}", run(2e3));
+}
+
+#[test]
 fn a_side_that_keeps_up_with_no_settings_loses_without_a_ratio() {
     let run = fair(&["a", "b"], |side, _| (side == "b").then_some(500.0));
     assert!(answer(&run)[0].contains("), b alone keeps up: ack p50"), "{:?}", answer(&run));
