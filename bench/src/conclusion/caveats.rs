@@ -128,12 +128,14 @@ fn guarantee(run: &RunResult, target: &TargetResult) -> String {
 
 fn busy_disk(run: &RunResult) -> Option<String> {
     let loads = Some(run.loads_on_a_busy_disk()).filter(|it| *it > 0)?;
-    let mut products = run.targets.iter().map(|it| it.broker.get(PRODUCT));
-    let is_millrace = products.all(|it| it.is_some_and(|it| it.starts_with("Millrace")));
+    let is_quiet = |it: &TargetResult| {
+        it.broker.get(PRODUCT).is_some_and(|it| it.starts_with("Millrace"))
+            || it.broker.get("log.segment.delete.delay.ms").is_some_and(|it| it == "500")
+    };
     Some(format!(
         "the disk was not idle before {loads} of the loads, which may have raised their latency; \
          stop other programs that use it{}",
-        if is_millrace { "" } else { KAFKA_ADVICE }
+        if run.targets.iter().all(is_quiet) { "" } else { KAFKA_ADVICE }
     ))
 }
 

@@ -4,7 +4,7 @@ use millrace_base::text::escape_controls;
 
 use super::{
     advice, answer, application, backlog, capacity, events, faults,
-    points::Series,
+    points::{POOLED, Series},
     preheat,
     shown::shown,
     summary, sweep,
@@ -137,6 +137,9 @@ fn blocks(run: &RunResult) -> Vec<String> {
     if events::are_present(&views) {
         blocks.push(indented(events::sketch(&views).iter().map(String::as_str)));
         blocks.push(table(&events::cells(&views)));
+    }
+    if run.targets.iter().any(|it| it.point.is_some() && it.repetitions.len() > 1) {
+        blocks.push(POOLED.to_owned());
     }
     blocks.push(if backlog::is_all(&views) {
         indented(summary::figure_lines(run).iter().map(String::as_str))

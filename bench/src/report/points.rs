@@ -18,6 +18,10 @@ use crate::{
 /// Throughputs that differ by less than this factor are one rate, measured twice.
 const SAME_RATE: f64 = 1.02;
 
+/// How a table of all points differs from those that compare the targets.
+pub(crate) const POOLED: &str = "Each percentile in this table is over the records of all \
+    repetitions, so one slow repetition can set it. The comparisons use the median repetition.";
+
 /// A target with all of its points, in the order in which they were measured.
 pub(crate) struct Series<'r> {
     /// Its name and colour.
@@ -196,9 +200,11 @@ pub(crate) fn table(series: &Series<'_>) -> Element {
     let guarantees = BTreeSet::from_iter(series.points.iter().map(|it| it.guarantee()));
     let meanings =
         guarantees.iter().rev().map(|it| element("div").text(format!("{it}: {}", it.meaning())));
+    let is_repeated = series.points.iter().any(|it| it.repetitions.len() > 1);
+    let pooled = is_repeated.then(|| element("div").text(POOLED));
     let table = element("table")
         .with("class", format!("points {}", series.view.tint))
-        .child(element("caption").children(meanings))
+        .child(element("caption").children(meanings).children(pooled))
         .child(element("thead").child(head))
         .child(element("tbody").children((1..).zip(&series.points).map(row)));
     element("div").with("class", "scroll").child(table)
