@@ -1,6 +1,7 @@
 //! `millrace schemas config`: the settings of a subject, a context or the registry.
 
 use clap::Args;
+use millrace_engine::notice;
 use serde_json::{Map, Value, json};
 
 use super::{
@@ -16,7 +17,8 @@ use crate::failure::Outcome;
 pub(crate) struct Config {
     #[command(flatten)]
     address: Address,
-    /// Subject, or a context such as :.staging: [default: the whole registry]
+    /// Subject, a context such as :.staging:, or :.__GLOBAL: for all contexts [default: the default
+    /// context]
     subject: Option<String>,
     /// BACKWARD, FORWARD or FULL, each also with _TRANSITIVE, or NONE
     #[arg(long, value_name = "LEVEL")]
@@ -66,6 +68,9 @@ impl Config {
         }
         for (path, change) in changes.into_iter().filter(|it| !it.1.is_empty()) {
             registry.call("PUT", path, &change.into())?;
+        }
+        if self.subject.is_none() && !self.set.is_empty() {
+            notice!("millrace: this has changed only the default context; :.__GLOBAL: names all");
         }
         let config = registry.get(&format!("{config_path}?defaultToGlobal=true"))?;
         let mode = registry.find(&format!("{mode_path}?defaultToGlobal=true"))?.unwrap_or_default();

@@ -57,7 +57,7 @@ pub(crate) enum Schemas {
 pub(crate) struct List {
     #[command(flatten)]
     address: Address,
-    /// List all versions of this subject
+    /// List all versions of this subject, or the subjects of a context such as :.staging:
     subject: Option<String>,
     /// Include what is soft-deleted
     #[arg(long)]
@@ -117,7 +117,9 @@ impl Schemas {
 impl List {
     fn run(&self) -> Outcome {
         let (mut registry, query) = (self.address.connect()?, format!("?deleted={}", self.deleted));
-        let paths: Vec<_> = match &self.subject {
+        let subject = self.subject.as_deref().filter(|it| context::context_of(it) != *it);
+        let lists_subjects = subject.is_none();
+        let paths: Vec<_> = match subject {
             Some(subject) => {
                 let numbers =
                     registry.get(&format!("/subjects/{}/versions{query}", escape(subject)))?;
@@ -128,7 +130,9 @@ impl List {
                     .collect()
             }
             None => {
-                let subjects = registry.get(&format!("/subjects{query}"))?;
+                let prefix = self.subject.iter().map(|it| format!("&subjectPrefix={}", escape(it)));
+                let prefix = String::from_iter(prefix);
+                let subjects = registry.get(&format!("/subjects{query}{prefix}"))?;
                 items(&subjects)
                     .iter()
                     .filter_map(Value::as_str)
@@ -146,7 +150,7 @@ impl List {
             let (subject, version, id, kind) =
                 (text_of(&it, "subject"), &it["version"], &it["id"], type_of(&it));
             // An alias leads to a subject that has its own row.
-            if self.subject.is_none() && path != version_path(subject, "latest") {
+            if lists_subjects && path != version_path(subject, "latest") {
                 continue;
             }
             // Not every registry marks a deleted version, but each hides it.

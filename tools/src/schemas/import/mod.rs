@@ -65,6 +65,7 @@ impl Import {
                 "the target has schemas already; nothing was changed; pass --force to add to them",
             ));
         }
+        let summary = summary(&source, &known);
         let modes = final_modes(&source, &known);
         // A new schema could otherwise take an ID that is yet to be copied, or miss a rule.
         set_mode(&mut target, "", Some(IMPORT))?;
@@ -94,7 +95,7 @@ impl Import {
                 ))?;
             }
         }
-        print_line(&format!("Imported {} versions.", source.versions().count()))
+        print_line(&summary)
     }
 
     fn copy(
@@ -133,6 +134,17 @@ impl Import {
         // The mode of the whole registry comes last, because it tells that an import is unfinished.
         modes.iter().rev().try_for_each(|(scope, mode)| set_mode(target, scope, mode.as_deref()))
     }
+}
+
+/// What an import of `source` adds to a target that has `known`.
+fn summary(source: &Contents, known: &Contents) -> String {
+    let new = || source.items.keys().filter(|it| !known.items.contains_key(it));
+    format!(
+        "Imported {} versions. New in the target: {} versions, and {} keys of encrypted fields.",
+        source.versions().count(),
+        new().filter(|it| matches!(it, Item::Version(_))).count(),
+        new().filter(|it| matches!(it, Item::Kek(_) | Item::Dek(..))).count(),
+    )
 }
 
 /// The scopes whose mode changes, with the mode that each is left in. `None` inherits one.
