@@ -4,6 +4,8 @@
 
 #![deny(clippy::print_stderr, reason = "ends the process where nobody reads: `notice!`")]
 
+#[doc(hidden)]
+pub mod activity;
 mod admin;
 mod audit;
 pub mod broker;

@@ -413,6 +413,9 @@ pub(crate) const CONSOLE_CLIENT_LIFETIME: Duration = Duration::from_secs(60);
 /// A request for records begins no further batch after this long.
 pub(crate) const CONSOLE_SCAN_TIME: Duration = Duration::from_millis(250);
 
+/// A step of resending begins no further letter after this long. Its preview may take five steps.
+pub(crate) const CONSOLE_RESEND_TIME: Duration = Duration::from_secs(1);
+
 /// The bytes that one fetch of a search asks for. Browsing asks for an eighth.
 pub(crate) const CONSOLE_FETCH_BYTES: i32 = 2 << 20;
 

@@ -7,6 +7,7 @@
 #![deny(clippy::print_stderr, reason = "ends the process where nobody reads: `notice!`")]
 
 mod acls;
+mod audit;
 mod bench;
 mod bootstrap;
 mod cluster;
@@ -101,6 +102,7 @@ enum Command {
     /// List, create and delete SCRAM users, and change their passwords
     #[command(subcommand)]
     Users(Box<users::Users>),
+    Audit(Box<audit::Audit>),
     /// List, register, check and delete the schemas of a schema registry
     #[command(subcommand)]
     Schemas(Box<schemas::Schemas>),
@@ -151,6 +153,7 @@ impl Command {
             Self::Configs(command) => command.run(),
             Self::Acls(command) => command.run(),
             Self::Users(command) => command.run(),
+            Self::Audit(command) => command.run(),
             Self::Schemas(command) => command.run(),
             Self::Cluster(command) => command.run(),
             Self::Mirror(command) => command.run(),

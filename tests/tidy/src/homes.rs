@@ -150,6 +150,7 @@ const HOMES: &[(&str, &[&str])] = &[
             "tests/suites/benchmark/bench_application/",
             "tests/suites/benchmark/bench_guarantees.rs",
             "tools/src/cluster/plan_file.rs",
+            "net/src/activity/",
             "net/src/monitor/console/",
             "net/src/security/",
             "net/client/src/security/",

@@ -101,6 +101,7 @@ const ENGINE: &[(&str, &[&str])] = &[
 /// Modules of `net` and the modules of it that each may name.
 const NET: &[(&str, &[&str])] = &[
     ("limits", &[]),
+    ("activity", &["client"]),
     ("audit", &["wire", "limits"]),
     ("security", &["audit", "wire", "limits"]),
     ("conn", &["wire", "security", "handler", "route", "recorder", "limits"]),
@@ -120,6 +121,7 @@ const NET: &[(&str, &[&str])] = &[
     (
         "monitor",
         &[
+            "activity",
             "admin",
             "audit",
             "client",

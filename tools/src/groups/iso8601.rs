@@ -42,6 +42,14 @@ pub(crate) fn parse_duration(text: &str) -> Result<i64, String> {
         .ok_or_else(|| "expected a duration such as 1h30m, 7d or PT36H (not 1.5d)".to_owned())
 }
 
+/// Reads a time, a date for its start in UTC, or a duration for that long ago.
+pub(crate) fn parse_moment(text: &str) -> Result<i64, String> {
+    let ago = || Some(now_ms().saturating_sub(parse_duration(text).ok()?));
+    let time_ms = read_time(text).or_else(|| read_time(&format!("{text}T00:00"))).or_else(ago);
+    let expected = "expected a time such as 2026-01-31T12:30, a date, or a duration such as 2h";
+    time_ms.map(|it| it.max(0)).ok_or_else(|| expected.to_owned())
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

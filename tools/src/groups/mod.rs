@@ -16,7 +16,7 @@ mod tables;
 mod topology;
 
 use clap::Subcommand;
-pub(crate) use iso8601::now_ms;
+pub(crate) use iso8601::{now_ms, parse_moment};
 
 use crate::failure::Outcome;
 

@@ -7,7 +7,7 @@ use millrace_base::{
     io::buf::Slice,
 };
 
-use super::{Admin, Fetch, checked, missing, records::known_leader};
+use super::{Admin, Fetch, OffsetSpec, checked, missing, records::known_leader};
 use crate::{
     config::IsolationLevel,
     consumer::{Fetched, RecordView},
@@ -72,6 +72,37 @@ impl Admin {
                 next = after.unwrap_or(next);
             }
         }
+        Ok(())
+    }
+
+    /// Fetches up to `max_bytes`, but at least one batch, shows the records at `offsets` to
+    /// `visit`, and moves the start of `offsets` past them. Deleted offsets are passed over.
+    ///
+    /// # Errors
+    /// If the log ends before `offsets` start, or has a corrupt batch.
+    #[doc(hidden)]
+    pub fn read_some(
+        &mut self,
+        (topic, partition): (&Arc<str>, i32),
+        offsets: &mut Range<i64>,
+        max_bytes: i32,
+        level: IsolationLevel,
+        visit: &mut dyn FnMut(&RecordView<'_>),
+    ) -> Result<()> {
+        let (mut next, end) = (offsets.start, offsets.end);
+        match self.fetch_from((topic, partition), next, max_bytes, level) {
+            Err(error) if error.code() == ErrorCode::OffsetOutOfRange => {
+                next = next.max(self.list_offset(topic, partition, OffsetSpec::Earliest)?.offset);
+            }
+            fetched => {
+                let mut batches = fetched?;
+                let mut show = |it: &RecordView<'_>| if it.offset < end { visit(it); };
+                while next < end && let Some(after) = batches.next_batch(next, &mut show)? {
+                    next = after;
+                }
+            }
+        }
+        offsets.start = next.min(end);
         Ok(())
     }
 

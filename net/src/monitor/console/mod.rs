@@ -7,11 +7,13 @@
 //! | `overview`, `shards`, `tables`, `metadata`, `schemas` | answers from this node's own state |
 //! | `workers` | the threads that ask the cluster |
 //! | `records`, `group`, `transactions`, `traffic` | answers that need those threads |
+//! | `activity`, `tally` | the audit log's view, and its events for records |
 //! | `changes` | previews and changes, as the signed-in user |
 //!
 //! Names and records reach the page only as JSON strings, and the scripts only set them as text.
 
 mod access;
+mod activity;
 mod changes;
 mod files;
 mod group;
@@ -22,6 +24,7 @@ mod refusal;
 mod schemas;
 mod shards;
 mod tables;
+mod tally;
 mod traffic;
 mod transactions;
 mod viewer;
@@ -53,6 +56,7 @@ use crate::{
 };
 
 const ACLS: &str = "/console/acls";
+const ACTIVITY: &str = "/console/activity";
 const GROUP: &str = "/console/group";
 const SCHEMA: &str = "/console/schema";
 const SCHEMAS: &str = "/console/schemas";
@@ -129,6 +133,7 @@ impl Console {
             ACLS | GROUP | SCHEMA | SCHEMAS | SETTINGS | SHARDS | SUBSCRIPTIONS | TRANSACTIONS => {
                 self.is_on()
             }
+            ACTIVITY => self.is_on(),
             OFFSETS | RECORDS | DOWNLOAD => self.is_on() && self.shows_records,
             _ => false,
         }
@@ -269,31 +274,25 @@ impl Console {
                 let viewer = admitted()?;
                 return self.later(move |admin| transactions::open(admin, &viewer, page));
             }
-            OFFSETS | RECORDS | DOWNLOAD => return self.route_records(request, &admitted()?),
+            ACTIVITY => {
+                let step = activity::Step::new(admitted()?, request)?;
+                return self.later(move |admin| step.run(admin));
+            }
+            OFFSETS | RECORDS | DOWNLOAD => return self.route_records(request, admitted()?),
             _ => Err(Refusal::not_found("Try /, /metrics, /livez or /readyz.")),
         };
         Ok(as_response(json).into())
     }
 
-    fn route_records(&self, request: &Request<'_>, viewer: &Viewer) -> Result<Reply> {
+    fn route_records(&self, request: &Request<'_>, viewer: Viewer) -> Result<Reply> {
         if !self.shows_records {
             return Err(Refusal::forbidden(
                 "This node does not show records. To change that, set \
                  millrace.console.records.enable=true.",
             ));
         }
-        // This node reads from the others as a node, so their ACLs would not apply to the user.
-        let image = viewer.image();
-        if image.is_replicated()
-            && image.config().security.authorizer.is_none()
-            && image.acls().count() > 0
-        {
-            return Err(Refusal::forbidden(
-                "The cluster has ACLs that this node does not enforce, so it shows no records. \
-                 Set authorizer.class.name on it.",
-            ));
-        }
-        let source = records::Source::new(viewer, request)?;
+        viewer.require_own_acls()?;
+        let source = records::Source::new(&viewer, request)?;
         match request.path() {
             OFFSETS => {
                 let lookup = records::Lookup::new(source, request)?;
@@ -301,12 +300,12 @@ impl Console {
             }
             DOWNLOAD => {
                 let scan = records::Scan::of_one_record(source, request)?;
-                self.respond_later(move |admin| scan.download(admin).map(Response::attachment))
+                self.respond_later(move |admin| scan.download(admin, &viewer).map(Response::attachment))
             }
             _ => {
                 let decoder = self.registry.get().map(|it| it.decoder(viewer.caller()));
                 let scan = records::Scan::new(source, request, decoder)?;
-                self.later(move |admin| scan.run(admin))
+                self.later(move |admin| scan.run(admin, &viewer))
             }
         }
     }

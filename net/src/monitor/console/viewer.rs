@@ -108,6 +108,21 @@ impl Viewer {
         )
     }
 
+    /// The workers read records from other nodes as a node, so those apply no ACL to the user.
+    pub(super) fn require_own_acls(&self) -> Result<()> {
+        let image = &self.image;
+        if image.is_replicated()
+            && image.config().security.authorizer.is_none()
+            && image.acls().count() > 0
+        {
+            return Err(Refusal::forbidden(
+                "The cluster has ACLs that this node does not enforce, so it shows no records. \
+                 Set authorizer.class.name on it.",
+            ));
+        }
+        Ok(())
+    }
+
     /// The topic `name`, if it exists and the user is allowed `operation` on it.
     pub(super) fn topic(&self, operation: Operation, name: &str) -> Result<&Arc<Topic>> {
         self.require(operation, ResourceType::Topic.named(name))?;

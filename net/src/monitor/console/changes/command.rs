@@ -5,12 +5,13 @@ use std::fmt::Display;
 use millrace_engine::text::escape_controls;
 
 /// The words after `millrace`. The frame adds the options that say how to connect.
-pub(super) struct Command(Vec<String>);
+/// The second field is a line for its standard input.
+pub(super) struct Command(Vec<String>, Option<String>);
 
 impl Command {
     /// `words` are fixed, such as `topics delete`.
     pub(super) fn new(words: &str) -> Self {
-        Self(words.split(' ').map(str::to_owned).collect())
+        Self(words.split(' ').map(str::to_owned).collect(), None)
     }
 
     /// Adds `--NAME`.
@@ -28,10 +29,19 @@ impl Command {
         self
     }
 
+    /// Pipes `line` into it.
+    pub(super) fn reading(self, line: &str) -> Self {
+        Self(self.0, Some(line.to_owned()))
+    }
+
     /// `None` if a word has a NUL, which no argument can hold.
     pub(super) fn line(&self) -> Option<String> {
         let words: Option<Vec<_>> = self.0.iter().map(|it| quoted(it)).collect();
-        Some(format!("millrace {}", words?.join(" ")))
+        let pipe = match &self.1 {
+            Some(input) => format!("printf '%s\\n' {} | ", quoted(input)?),
+            None => String::new(),
+        };
+        Some(format!("{pipe}millrace {}", words?.join(" ")))
     }
 }
 

@@ -6,6 +6,8 @@
 //! | `user` | a job's login and connections |
 //! | `job`, `command` | what a job provides |
 //! | `frame` | previewing and applying any job |
+//! | `undo` | the forms that undo the change of an audit event |
+//! | `sender`, `letter` | parts of the jobs that send records |
 //! | the others | a job each, which [`JOBS`] names |
 //!
 //! Invariant: a job never has the node's own login, so the brokers decide what it may do.
@@ -13,8 +15,13 @@
 mod command;
 mod frame;
 mod job;
+mod letter;
 mod mode;
+mod resend;
 mod reset;
+mod send;
+mod sender;
+mod undo;
 mod user;
 
 use std::{
@@ -25,6 +32,7 @@ use std::{
 use millrace_engine::config::{BrokerConfig, SecurityProtocol, address_text};
 use serde_json::{Value, json};
 
+pub(super) use self::undo::undos;
 use self::{
     command::Command,
     frame::{Context, Order, run},
@@ -53,6 +61,8 @@ type Runner = fn(Order, Context) -> Result<Value>;
 #[rustfmt::skip]
 const JOBS: &[(&str, Runner)] = &[
     ("reset-offsets", run::<reset::Reset>),
+    ("send-record", run::<send::SendRecord>),
+    ("resend", run::<resend::Resend>),
 ];
 
 /// The console's means to change things.

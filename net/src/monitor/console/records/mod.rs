@@ -52,7 +52,7 @@ impl Source {
 }
 
 /// The value of a parameter; `None` if it is missing or empty.
-fn optional<T: FromStr>(request: &Request<'_>, name: &str) -> Result<Option<T>> {
+pub(super) fn optional<T: FromStr>(request: &Request<'_>, name: &str) -> Result<Option<T>> {
     let invalid = |_| Refusal::invalid(format!("The value of `{name}` is invalid."));
     let text = request.parameter(name);
     (!text.is_empty()).then(|| text.parse().map_err(invalid)).transpose()

@@ -12,6 +12,7 @@ use serde_json::{Value, json};
 use super::{Source, decoded::Decoded, filter::Filter, optional, shown};
 use crate::{
     admin::Request,
+    audit::Activity,
     client::{
         admin::{Admin, Fetch},
         consumer::{Fetched, RecordView},
@@ -21,7 +22,7 @@ use crate::{
         CONSOLE_BATCH_BYTES, CONSOLE_DETAIL_BYTES, CONSOLE_FETCH_BYTES, CONSOLE_PREVIEW_BYTES,
         CONSOLE_RANGES, CONSOLE_RECORDS, CONSOLE_SCAN_TIME,
     },
-    monitor::console::refusal::{Refusal, Result, explain},
+    monitor::console::{Viewer, refusal::{Refusal, Result, explain}, tally::Tally},
     registry::Decoder,
 };
 
@@ -170,10 +171,13 @@ impl Scan {
     }
 
     /// The bytes that [`Scan::of_one_record`] has asked for.
-    pub(in crate::monitor::console) fn download(mut self, admin: &mut Admin) -> Result<Vec<u8>> {
+    pub(in crate::monitor::console) fn download(mut self, admin: &mut Admin, viewer: &Viewer) -> Result<Vec<u8>> {
         admin.metadata(Some(&[&self.source.topic]))?;
         let (mut range, mut found) = (self.ranges.remove(0), Findings::new(1));
+        let (offsets, mut tally) = (range.from..range.to, Tally::default());
         self.read(admin, &mut range, &mut found)?;
+        tally.add((&self.source.topic, range.partition), offsets, found.records.len());
+        tally.record(viewer, ("DownloadRecord", Activity::Read), None);
         found.whole.ok_or_else(|| {
             Refusal::not_found(match (found.records.len(), found.skipped.len()) {
                 (0, 0) => "There is no record at this offset.",
@@ -184,16 +188,19 @@ impl Scan {
     }
 
     /// Reads the ranges in their order. `reached` has an entry for each one that had its turn.
-    pub(in crate::monitor::console) fn run(mut self, admin: &mut Admin) -> Result<Value> {
+    pub(in crate::monitor::console) fn run(mut self, admin: &mut Admin, viewer: &Viewer) -> Result<Value> {
         admin.metadata(Some(&[&self.source.topic]))?;
-        let (mut found, mut reached) = (Findings::new(0), Vec::new());
+        let (mut found, mut reached, mut tally) = (Findings::new(0), Vec::new(), Tally::default());
         let most = if self.form == Form::List { CONSOLE_RECORDS } else { 1 };
         for mut range in std::mem::take(&mut self.ranges) {
             found.wanted = most.min(found.records.len() + self.each);
             if !reached.is_empty() && !found.has_room() {
                 break;
             }
+            let (from, before) = (range.from, found.records.len());
             let problem = self.read(admin, &mut range, &mut found).err().map(|it| explain(&it));
+            let partition = (&*self.source.topic, range.partition);
+            tally.add(partition, from..range.from, found.records.len() - before);
             reached.push(json!({
                 "from": range.from,
                 "firstTimeMs": range.times_ms.map(|it| it.0),
@@ -201,6 +208,9 @@ impl Scan {
                 "problem": problem,
             }));
         }
+        let is_search = !matches!(self.filter, Filter::All);
+        let operation = if is_search { "SearchRecords" } else { "ReadRecords" };
+        tally.record(viewer, (operation, Activity::Read), None);
         let Findings { records, skipped, bytes, .. } = found;
         Ok(json!({ "records": records, "reached": reached, "skipped": skipped, "bytes": bytes }))
     }

@@ -1,6 +1,7 @@
 // Chooses the view that the URL names, and polls this node for it.
 /* global document, window */
 
+import { drawActivity, loadActivity, openActivity } from "./activity.js";
 import { address, href, remember } from "./address.js";
 import { Refusal, load } from "./api.js";
 import { visible } from "./contents.js";
@@ -55,6 +56,7 @@ const VIEWS = {
   schema: [(name) => load("schema", { name, version: route().version }), drawSchema],
   reassignments: [() => loadPage("reassignments"), drawReassignments],
   acls: [() => loadFiltered("acls"), drawAcls],
+  activity: [loadActivity, drawActivity],
   subscriptions: [() => loadPage("subscriptions"), drawSubscriptions],
 };
 
@@ -153,6 +155,7 @@ function navigate() {
   drawSubject(view, name);
   if (view === "records") openRecords(name);
   else closeRecords();
+  openActivity();
   window.scrollTo(0, 0);
   refreshView();
 }

@@ -2,6 +2,7 @@
 
 import { bytesOf, render } from "./contents.js";
 import { html, show, span } from "./dom.js";
+import { recordButtons } from "./send.js";
 import { bytes, count, plural, time } from "./units.js";
 
 /**
@@ -58,15 +59,15 @@ function headers({ headers: shown, headerCount }, format) {
   ];
 }
 
-/** @type {(opened: Opened, format: Format) => Child} */
-function contents({ record, link, problem }, format) {
+/** @type {(topic: string, opened: Opened, format: Format) => Child} */
+function contents(topic, { record, link, problem }, format) {
   const parts = ["key", "value"].filter((part) => record[part] !== null);
   const download = (part) => html("button", { "data-download": part }, `Download the ${part}`);
   const own = html("a", { href: link }, "Link to this record");
   const cell = html(
     "td",
     { colspan: HEADINGS.length },
-    html("p", { class: "actions" }, own, parts.map(download)),
+    html("p", { class: "actions" }, own, parts.map(download), recordButtons(topic, record)),
     problem ? html("p", { class: "warning" }, problem) : null,
     block("Key", record.key, format),
     headers(record, format),
@@ -75,8 +76,8 @@ function contents({ record, link, problem }, format) {
   return html("tr", { class: "opened" }, cell);
 }
 
-/** @type {(records: KafkaRecord[], opened: Opened | null, format: Format) => void} */
-export function drawRecords(records, opened, format) {
+/** @type {(topic: string, records: KafkaRecord[], opened: Opened | null, format: Format) => void} */
+export function drawRecords(topic, records, opened, format) {
   if (records.length === 0) return show("records");
   const row = (record) => {
     const isOpen = opened?.id === idOf(record);
@@ -89,7 +90,7 @@ export function drawRecords(records, opened, format) {
       bytes(record.value?.size ?? null),
     ].map((cell) => html("td", {}, cell));
     const attributes = { "data-record": idOf(record), ...(isOpen && { class: "opened" }) };
-    return [html("tr", attributes, cells), isOpen ? contents(opened, format) : null];
+    return [html("tr", attributes, cells), isOpen ? contents(topic, opened, format) : null];
   };
   const head = html("tr", {}, HEADINGS.map((it) => html("th", {}, it)));
   show("records", html("thead", {}, head), html("tbody", {}, records.map(row)));

@@ -6,6 +6,7 @@ import { escaped } from "./contents.js";
 import { byId, html, note, show } from "./dom.js";
 import { Reader } from "./reader.js";
 import { drawRecords, idOf } from "./record-table.js";
+import { sendButtons } from "./send.js";
 import { bytes, count, localTime, plural, zone } from "./units.js";
 
 /** The partitions and the batches that a warning names. */
@@ -83,7 +84,7 @@ function draw() {
   byId("cancel").hidden = running === null;
   show("cancel", state.isLive ? "Stop" : "Cancel");
   byId("more").hidden = running !== null || !state.hasMore || !state.hasBegun;
-  drawRecords(state.rows, opened, byId("format").value);
+  drawRecords(topic, state.rows, opened, byId("format").value);
 }
 
 async function proceed() {
@@ -176,6 +177,7 @@ export async function openRecords(name) {
   const timeMs = Date.parse(time);
   const isLink = from === undefined && offset !== "";
   topic = name;
+  show("records-changes", sendButtons(name));
   choose(fields.from, isLink ? "offset" : from);
   choose(fields.field, key ? "key" : "text");
   choose(byId("format"), format);

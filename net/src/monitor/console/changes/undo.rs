@@ -1,0 +1,62 @@
+//! The forms that undo the change of an audit event, whichever client has made it.
+//!
+//! An undo is an ordinary job with the event's old values, so it has its own preview.
+
+use std::collections::BTreeMap;
+
+use millrace_engine::{meta::Image, types::uuid_text};
+use serde_json::{Value, json};
+
+use crate::activity::{Entry, Resource};
+
+/// The name of a job, and its form.
+type Undo = (&'static str, Value);
+
+/// An undo for each thing in `shown` that has one, with the index `at` of its first resource.
+pub(in crate::monitor::console) fn undos(
+    image: &Image,
+    entry: &Entry,
+    shown: &[Resource<'_>],
+) -> Vec<Value> {
+    let undo: fn(&[Resource<'_>]) -> Option<Undo> = match entry.operation() {
+        // Some of the old values are missing.
+        _ if entry.part().is_some() => return Vec::new(),
+        "OffsetCommit" | "OffsetDelete" | "DeleteGroups" => offsets,
+        "AlterShareGroupOffsets" | "DeleteShareGroupOffsets" => offsets,
+        _ => return Vec::new(),
+    };
+    let mut changed = BTreeMap::<_, Vec<_>>::new();
+    for it in entry.resources().filter(|it| is_changed(image, it)) {
+        changed.entry((it.kind, it.name)).or_default().push(it);
+    }
+    let undos = shown.iter().enumerate().filter_map(|(at, it)| {
+        let (job, form) = undo(&changed.remove(&(it.kind, it.name))?)?;
+        Some(json!({ "at": at, "job": job, "form": form }))
+    });
+    undos.collect()
+}
+
+/// Whether the request may have changed it, and its topic has not been deleted or replaced since.
+fn is_changed(image: &Image, resource: &Resource<'_>) -> bool {
+    let Resource { name, data, .. } = *resource;
+    let topic = image.topic(data["topic"].as_str().unwrap_or(name));
+    let is_current = |id: &Value| topic.is_some_and(|it| *id == uuid_text(&it.id.0));
+    resource.status() != "Failure"
+        && (data.get("old") != data.get("new") || data["is_truncated"] == true)
+        && data.get("topic_id").is_none_or(is_current)
+}
+
+fn offsets(resources: &[Resource<'_>]) -> Option<Undo> {
+    let (group, share) = (resources[0].name, resources[0].kind == "ShareGroup");
+    let mut offsets = json!({});
+    for Resource { data, .. } in resources {
+        let (topic, index) = (data["topic"].as_str()?, data["partition"].as_i64()?);
+        let old = &data.get("old")?["offset"];
+        // A share group cannot lose the start offset of a single partition.
+        if !(share && old.is_null()) {
+            offsets[topic][index.to_string()] = old.clone();
+        }
+    }
+    let form = json!({ "group": group, "share": share, "to": "offsets", "offsets": offsets });
+    (offsets != json!({})).then_some(("reset-offsets", form))
+}
