@@ -446,6 +446,9 @@ pub(crate) const CONSOLE_SAMPLE_INTERVAL: Duration = Duration::from_millis(1_500
 /// The same for each replica, which bounds the CPU time of sampling a large cluster.
 pub(crate) const CONSOLE_SAMPLE_PAUSE_PER_REPLICA: Duration = Duration::from_micros(200);
 
+/// The console checks an unchanged cluster's health once in the time of so many samples.
+pub(crate) const CONSOLE_CHECK_SAMPLES: u32 = 3;
+
 /// The memory of a shard's client connections that have not authenticated yet, in bytes.
 pub(crate) const UNAUTHENTICATED_BYTES_PER_SHARD: usize = 32 << 20;
 
@@ -523,6 +526,24 @@ pub(crate) const HTTP_LOGIN_PAUSE: Duration = Duration::from_millis(100);
 /// The wrong passwords of all users at one address within this many such pauses.
 pub(crate) const HTTP_LOGIN_FAILURES: u32 = 10;
 
+/// How long a change waits for the latest metadata, from which its audit event takes the old values.
+pub(crate) const AUDIT_METADATA_WAIT_MS: i32 = 1_000;
+
+/// A request's audit event reads no further group's old offsets once it has this many.
+pub(crate) const AUDIT_OLD_OFFSETS: usize = 100_000;
+
+/// The resources of one audit event. A request with more has several events.
+pub(crate) const AUDIT_EVENT_RESOURCES: usize = 20_000;
+
+/// The failed resources that a request's audit event lists. The others are counted.
+pub(crate) const AUDIT_FAILED_RESOURCES: usize = 100;
+
+/// A connection's commit from outside a group is routine for this long after its previous one.
+pub(crate) const AUDIT_COMMIT_MEMORY: Duration = Duration::from_mins(10);
+
+/// The groups for which a connection remembers such commits.
+pub(crate) const AUDIT_COMMITTED_GROUPS: usize = 10_000;
+
 /// The characters of a name or a reason that an audit line shows.
 pub(crate) const AUDIT_TEXT_CHARS: usize = 300;
 
@@ -534,9 +555,6 @@ pub(crate) const AUDIT_COMMIT_WAIT: Duration = Duration::from_secs(1);
 
 /// The pause after the audit log's topic has refused a write, and between attempts to turn it on.
 pub(crate) const AUDIT_RETRY: Duration = Duration::from_millis(200);
-
-/// From this wait of an audit event on, `cluster health` reports it.
-pub(crate) const AUDIT_DELAY_MAX: Duration = Duration::from_secs(3);
 
 /// The resources in one record of the audit log. A batch ends once it has this size too.
 pub(crate) const AUDIT_PART_BYTES: usize = 256 << 10;
