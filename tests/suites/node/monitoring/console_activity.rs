@@ -76,7 +76,7 @@ fn the_command_filters_and_follows_events_and_keeps_names_as_text() {
     let (broker, _listener, mut admin) = start_auditing(1);
     let mut command = millrace(binary());
     command.args(["audit", "--follow", "--kind=changes", "-b", &broker.bootstrap()]);
-    let command = kernel::end_with_parent(command.stdout(Stdio::piped()));
+    kernel::end_with_parent(command.stdout(Stdio::piped()));
     let mut follower = command.spawn().expect("it starts");
     let mut followed = BufReader::new(follower.stdout.take().expect("piped")).lines();
     assert!(followed.next().expect("a heading").expect("text").starts_with("TIME"));

@@ -223,9 +223,7 @@ fn in_a_browser_records_are_sent_and_dead_letters_resent_as_the_user() {
     browser.click("#records [data-job=resend]");
     assert!(browser.dialog("preview").contains("Read by: workers."));
     assert_eq!(browser.texts("#change-apply:disabled"), ["Apply"]);
-    let type_in = "const it = document.getElementById('change-confirmation'); \
-                   it.value = arguments[0]; it.dispatchEvent(new Event('input'))";
-    browser.run(type_in, "orders");
+    browser.fill("#change-confirmation", "orders");
     browser.apply();
     browser.click("#change-close");
     browser.go_to(&secured.url("#topic=orders&view=records&partition=1&offset=1"));
