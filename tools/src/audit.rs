@@ -200,7 +200,8 @@ impl Columns {
 
     /// Prints a line for each resource that matches, or one for an event without resources.
     fn print(&mut self, entry: &Entry, filter: &Filter, output: &mut Output) -> Outcome {
-        let word = |text: &str| if text.is_empty() { NOTHING.into() } else { Entry::word(text).into() };
+        let word =
+            |text: &str| if text.is_empty() { NOTHING.into() } else { Entry::word(text).into() };
         let mut print = |status, resource: String, description: Option<String>| {
             let cells = [
                 iso8601(entry.time_ms()),

@@ -245,7 +245,9 @@ fn shown(value: &Value) -> String {
         Value::String(it) => text(it),
         Value::Array(all) => format!("[{}]", Vec::from_iter(all.iter().map(shown)).join(",")),
         Value::Object(_) if value["hidden"] == true => "(hidden)".to_owned(),
-        Value::Object(_) => format!("{{{}}}", Vec::from_iter(fields(value).map(assigned)).join(" ")),
+        Value::Object(_) => {
+            format!("{{{}}}", Vec::from_iter(fields(value).map(assigned)).join(" "))
+        }
         Value::Bool(_) | Value::Number(_) => value.to_string(),
     }
 }

@@ -96,8 +96,14 @@ impl Admin {
             }
             fetched => {
                 let mut batches = fetched?;
-                let mut show = |it: &RecordView<'_>| if it.offset < end { visit(it); };
-                while next < end && let Some(after) = batches.next_batch(next, &mut show)? {
+                let mut show = |it: &RecordView<'_>| {
+                    if it.offset < end {
+                        visit(it);
+                    }
+                };
+                while next < end
+                    && let Some(after) = batches.next_batch(next, &mut show)?
+                {
                     next = after;
                 }
             }

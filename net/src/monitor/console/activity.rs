@@ -71,7 +71,8 @@ impl Step {
             before = newest.front().filter(|_| newest.len() == room).map_or(from, |it| it.offset);
             found.extend(newest.into_iter().rev());
             // A window grows until it fills a fetch.
-            if i32::try_from(self.reader.bytes - bytes).is_ok_and(|it| it < CONSOLE_FETCH_BYTES / 4) {
+            if i32::try_from(self.reader.bytes - bytes).is_ok_and(|it| it < CONSOLE_FETCH_BYTES / 4)
+            {
                 size = size.saturating_mul(2);
             }
             if Instant::now() >= deadline {
@@ -119,9 +120,7 @@ impl Step {
     fn row(&self, entry: &Entry) -> Value {
         let matching = || self.reader.filter.resources(entry);
         let shown = Vec::from_iter(matching().take(CONSOLE_RECORDS));
-        let resource = |it: &Resource<'_>| {
-            json!({ "type": it.kind, "name": it.name, "status": it.status(), "text": it.description() })
-        };
+        let resource = |it: &Resource<'_>| json!({ "type": it.kind, "name": it.name, "status": it.status(), "text": it.description() });
         json!({
             "id": entry.id(),
             "offset": entry.offset,

@@ -313,7 +313,9 @@ impl Console {
             }
             DOWNLOAD => {
                 let scan = records::Scan::of_one_record(source, request)?;
-                self.respond_later(move |admin| scan.download(admin, &viewer).map(Response::attachment))
+                self.respond_later(move |admin| {
+                    scan.download(admin, &viewer).map(Response::attachment)
+                })
             }
             _ => {
                 let decoder = self.registry.get().map(|it| it.decoder(viewer.caller()));

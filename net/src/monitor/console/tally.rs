@@ -47,7 +47,8 @@ impl Tally {
         let failed = self.failure.map(|(topic, outcome)| (topic, json!({ "count": 1 }), outcome));
         let resource = |(name, data, outcome)| Resource { kind: "Topic", name, data, outcome };
         let resources = done.chain(failed).map(resource).collect();
-        let event = Event { actor: Actor { action, ..viewer.actor() }, operation, activity, resources };
+        let event =
+            Event { actor: Actor { action, ..viewer.actor() }, operation, activity, resources };
         viewer.audit().is_on().then(|| viewer.audit().record(&event))
     }
 }

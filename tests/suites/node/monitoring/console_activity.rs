@@ -20,7 +20,9 @@ use millrace_tests::{
 use serde_json::{Value, json};
 
 use super::{
-    HOSTILE, Listener, RECORDS, browser::Browser, commit,
+    HOSTILE, Listener, RECORDS,
+    browser::Browser,
+    commit,
     secured::{CHANGES, PASSWORD, Page, SecuredCluster, basic},
     start_broker,
 };
@@ -86,17 +88,21 @@ fn the_command_filters_and_follows_events_and_keeps_names_as_text() {
     let group = format!("{HOSTILE}\x1b[2J\u{9b}\u{202e}\u{200b}");
     commit(&mut admin, &group, "t", &[3]);
     run(&broker, "configs alter t --add-config retention.ms=5000000", "");
-    let refused = ["configs", "alter", "t", "--add-config=retention.ms=x", "-b", &broker.bootstrap()];
+    let refused =
+        ["configs", "alter", "t", "--add-config=retention.ms=x", "-b", &broker.bootstrap()];
     command::failed(&refused, "");
     let operations = |flags, count| {
         let all = events(&broker, flags, count);
-        Vec::from_iter(all.iter().map(|it| it["api"]["operation"].as_str().expect("one").to_owned()))
+        Vec::from_iter(
+            all.iter().map(|it| it["api"]["operation"].as_str().expect("one").to_owned()),
+        )
     };
     let alter = "IncrementalAlterConfigs";
     assert_eq!(operations("--resource t", 4), ["CreateTopics", "OffsetCommit", alter, alter]);
     assert_eq!(operations("--outcome failure --since 1h --user User:ANON*", 1), [alter]);
     assert_eq!(events(&broker, "--resource \"}*", 1)[0]["resources"][0]["name"], *group);
-    for flags in ["--user ANON", "--until 2020-01-01", "--since 2999-01-01T00:00", "--kind logins"] {
+    for flags in ["--user ANON", "--until 2020-01-01", "--since 2999-01-01T00:00", "--kind logins"]
+    {
         events(&broker, flags, 0);
     }
 
@@ -219,7 +225,8 @@ fn in_a_browser_a_command_is_found_and_undone_by_a_user_who_may_read_the_log() {
     let browser = secured.browser("ops", "#view=activity&kind=denials");
     browser.wait_for_part("#refusal", "lacks the Read permission on Topic:__millrace_audit");
     for resource in ["--topic __millrace_audit", "--topic orders", "--group billing"] {
-        secured.run(&format!("acls add --allow-principal User:ops --operation Read {resource}"), "");
+        secured
+            .run(&format!("acls add --allow-principal User:ops --operation Read {resource}"), "");
     }
     browser.wait_for_part("#activity", "Topic __millrace_audit DENIED operation=Read");
     browser.complaints();
@@ -251,7 +258,9 @@ fn in_a_browser_older_events_are_loaded_and_gaps_between_pages_are_shown() {
     run(&broker, &produce, old);
     let browser = Browser::open(&format!("http://{}/#view=activity&user=seven", listener.0));
     let rows = |count| {
-        eventually("it has the rows", || (browser.texts("#activity tbody tr").len() == count).then_some(()));
+        eventually("it has the rows", || {
+            (browser.texts("#activity tbody tr").len() == count).then_some(())
+        });
     };
     rows(3);
     browser.wait_for("#activity-problem", &["Auditing is off, so nothing new is recorded."]);

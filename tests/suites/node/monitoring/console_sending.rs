@@ -5,10 +5,7 @@ use std::process::Command;
 use millrace_engine::batch::NewRecordHeader;
 use millrace_net::client::producer::ProducerRecord;
 use millrace_tests::{
-    broker::binary,
-    cluster::eventually,
-    cluster_records::read_partition,
-    command,
+    broker::binary, cluster::eventually, cluster_records::read_partition, command,
     transactions::Isolation,
 };
 use serde_json::{Value, json};
@@ -29,8 +26,12 @@ const WHOLE: &str = "--exit-at-end --print-headers --print-key";
 
 /// The headers with which a share group names a record.
 fn origin<'a>(topic: &'a str, offset: &'a str) -> [NewRecordHeader<'a>; 3] {
-    [("__dlq.errors.topic", topic), ("__dlq.errors.partition", "0"), ("__dlq.errors.offset", offset)]
-        .map(|(name, value)| (name.as_bytes(), Some(value.as_bytes())))
+    [
+        ("__dlq.errors.topic", topic),
+        ("__dlq.errors.partition", "0"),
+        ("__dlq.errors.offset", offset),
+    ]
+    .map(|(name, value)| (name.as_bytes(), Some(value.as_bytes())))
 }
 
 #[test]
@@ -40,14 +41,21 @@ fn a_record_and_a_tombstone_are_sent_as_their_commands_send_them() {
     let page = Page::new(&listener, "");
     let headers = json!([["trace", "a=b"]]);
     for (offset, mut form, stored) in [
-        (0, json!({ "key": "-k", "value": "it's $(secret)", "headers": headers }), "trace:a=b\t-k\tit's $(secret)"),
+        (
+            0,
+            json!({ "key": "-k", "value": "it's $(secret)", "headers": headers }),
+            "trace:a=b\t-k\tit's $(secret)",
+        ),
         (2, json!({ "key": [0x6b], "value": null }), "NO_HEADERS\tk\tnull"),
         (4, json!({ "value": "" }), "NO_HEADERS\tnull\t"),
     ] {
         (form["topic"], form["partition"]) = ("t".into(), 2.into());
         let plan = page.preview(SEND, &form).0;
         assert_eq!(plan["items"][0]["note"], "Read by: billing.");
-        assert_eq!(page.change(SEND, &form)["summary"], format!("The record has the offset {offset}."));
+        assert_eq!(
+            page.change(SEND, &form)["summary"],
+            format!("The record has the offset {offset}.")
+        );
         let line = plan["commands"][0].as_str().expect("a command");
         let mut shell = Command::new("bash");
         shell.arg("-c").arg(format!("millrace() {{ \"$0\" \"$@\"; }}; {line}")).arg(binary());
@@ -66,8 +74,13 @@ fn a_record_and_a_tombstone_are_sent_as_their_commands_send_them() {
     }
     let (_, order) = page.preview(SEND, &json!({ "topic": "__millrace_audit", "value": "forged" }));
     assert_eq!(page.post("apply", &order).1["items"][0]["outcome"], "refused");
-    assert_eq!(events(&broker, "--outcome failure --kind changes", 1)[0]["api"]["operation"], "SendRecord");
-    assert!(!run(&broker, "audit --json", "").contains("secret") && !broker.log().contains("$(secret)"));
+    assert_eq!(
+        events(&broker, "--outcome failure --kind changes", 1)[0]["api"]["operation"],
+        "SendRecord"
+    );
+    assert!(
+        !run(&broker, "audit --json", "").contains("secret") && !broker.log().contains("$(secret)")
+    );
 }
 
 #[test]
@@ -80,7 +93,12 @@ fn reads_are_recorded_without_contents_and_without_the_search() {
     assert_eq!(download, (200, "needle".to_owned()));
     let told = |it: &Value| {
         let data = &it["resources"][0]["data"];
-        json!([it["api"]["operation"], it["resources"][0]["name"], data["count"], data["offsets"]["0"]])
+        json!([
+            it["api"]["operation"],
+            it["resources"][0]["name"],
+            data["count"],
+            data["offsets"]["0"]
+        ])
     };
     let expected = [
         json!(["ReadRecords", "t", 3, [1, 3]]),
@@ -95,7 +113,11 @@ fn reads_are_recorded_without_contents_and_without_the_search() {
 fn letters_of_each_writer_are_resent_and_none_becomes_a_tombstone_or_another_record() {
     let (broker, listener, _) = start_auditing(2);
     run(&broker, "topics create dlq --partitions 1", "");
-    run(&broker, "produce t --partition 0 --key k --header trace=1 --null-marker -", "original\n-\n");
+    run(
+        &broker,
+        "produce t --partition 0 --key k --header trace=1 --null-marker -",
+        "original\n-\n",
+    );
     run(&broker, "topics delete-records t:0 --before-offset 2", "");
     let spring = [
         (&b"kafka_dlt-original-topic"[..], Some(&b"earlier"[..])),
@@ -130,16 +152,23 @@ fn letters_of_each_writer_are_resent_and_none_becomes_a_tombstone_or_another_rec
 
     let page = Page::new(&listener, "");
     let (plan, mut order) = page.preview(RESEND, &json!({ "topic": "dlq" }));
-    assert_eq!((&plan["items"][0]["new"], &plan["confirmation"]), (&json!("9 records"), &json!("t")));
+    assert_eq!(
+        (&plan["items"][0]["new"], &plan["confirmation"]),
+        (&json!("9 records"), &json!("t"))
+    );
     assert_eq!(plan["warnings"].to_string().matches("Left out 1 letter").count(), 2, "{plan}");
     order["confirmation"] = "".into();
     assert_eq!(page.post("apply", &order).0, 400);
     let report = page.change(RESEND, &json!({ "topic": "dlq" }));
-    assert_eq!(report["summary"], "Sent 6 records. Skipped 3 letters with no value and no readable original.");
+    assert_eq!(
+        report["summary"],
+        "Sent 6 records. Skipped 3 letters with no value and no readable original."
+    );
     let expected = "trace:1,@0\tk\toriginal\ntrace:1,@1\tk\tnull\n@3\tnull\town copy\n\
                     @4\tnull\tother cluster\n@8\tnull\tconnect\n";
     let read = |place| {
-        run(&broker, &format!("consume t {place} {WHOLE}"), "").replace("__millrace.resent.from:dlq:0:", "@")
+        run(&broker, &format!("consume t {place} {WHOLE}"), "")
+            .replace("__millrace.resent.from:dlq:0:", "@")
     };
     assert_eq!(read("--partition 0 --offset 7"), expected);
     assert_eq!(read("--partition 1 --offset 0"), "own:kept,@7\tnull\tspring\n");
@@ -165,7 +194,8 @@ fn resending_stops_at_a_refused_record_and_sends_nothing_that_came_after_the_pre
     let report = apply(page.preview(RESEND, &json!({ "topic": "t", "to": "small" })).1);
     assert_eq!(report["summary"], "Sent 5 records. The rest starts at offset 5 of partition 0.");
     assert!(report["items"][0]["error"].to_string().contains("MESSAGE_TOO_LARGE"), "{report}");
-    let (_, order) = page.preview(RESEND, &json!({ "topic": "t", "partition": 0, "first": 6, "to": "small" }));
+    let (_, order) =
+        page.preview(RESEND, &json!({ "topic": "t", "partition": 0, "first": 6, "to": "small" }));
     run(&broker, "produce t", "late\n");
     assert_eq!(apply(order)["summary"], "Sent 1 record.");
     assert_eq!(run(&broker, "consume small --from-beginning -e", ""), "a\nb\nc\nd\ne\nlast\n");
@@ -191,24 +221,34 @@ fn in_a_browser_records_are_sent_and_dead_letters_resent_as_the_user() {
         let read = read_partition(&bootstrap, ("orders", 1), Isolation::Committed);
         assert_eq!(Vec::from_iter(read.iter().map(|it| (it.0, &*it.1, &*it.2))), expected);
     };
-    secured.run("topics create dlq.orders --partitions 1 --config errors.deadletterqueue.group.enable=true", "");
+    secured.run(
+        "topics create dlq.orders --partitions 1 --config errors.deadletterqueue.group.enable=true",
+        "",
+    );
     let settings = "errors.deadletterqueue.topic.name=dlq.orders,share.auto.offset.reset=earliest";
     secured.run(&format!("configs alter --group workers --add-config {settings}"), "");
     let allow = "acls add --allow-principal User:ops --operation";
-    secured.run(&format!("{allow} Read --topic orders --topic dlq.orders --topic __millrace_audit"), "");
+    secured.run(
+        &format!("{allow} Read --topic orders --topic dlq.orders --topic __millrace_audit"),
+        "",
+    );
     secured.run(&format!("{allow} Describe --group workers"), "");
 
     // The broker refuses a user without Write, whatever the page does.
     let (form, page) = (json!({ "topic": "orders", "value": "v" }), secured.page("ops"));
     let body = json!({ "job": SEND, "form": form });
     eventually("the ACLs apply", || (page.post("preview", &body).0 == 200).then_some(()));
-    assert_eq!(page.post("apply", &page.preview(SEND, &form).1).1["items"][0]["outcome"], "refused");
+    assert_eq!(
+        page.post("apply", &page.preview(SEND, &form).1).1["items"][0]["outcome"],
+        "refused"
+    );
     secured.run(&format!("{allow} Write --topic orders"), "");
     secured.cluster.create_topic("seen-by-all", &[&[1, 2, 3]], &[]);
 
     let browser = secured.browser("ops", "#topic=orders&view=records");
     browser.click("#records-changes [data-job=send-record]");
-    let fields = [("keyFormat", "hex"), ("key", "6b 31"), ("partition", "1"), ("value", "<b>x</b>")];
+    let fields =
+        [("keyFormat", "hex"), ("key", "6b 31"), ("partition", "1"), ("value", "<b>x</b>")];
     assert!(browser.preview(&fields).contains("A value of 8 bytes with a key of 2 bytes"));
     browser.apply();
     wait_for_records(&[(0, "k1", "<b>x</b>")]);

@@ -44,7 +44,8 @@ impl Origin {
         });
         let Some(start) = last.last() else { return Self::default() };
         let header = |end: &str| {
-            let is_named = |name: &[u8]| name.strip_prefix(start.as_bytes()) == Some(end.as_bytes());
+            let is_named =
+                |name: &[u8]| name.strip_prefix(start.as_bytes()) == Some(end.as_bytes());
             record.headers.filter(|it| is_named(it.0)).last()?.1
         };
         let number = |end| match (start, header(end)?) {
@@ -97,7 +98,11 @@ impl Letter {
 
     /// What to send for this letter of `partition`. A missing value makes a tombstone only if the
     /// `original` is one.
-    pub(super) fn copy(self, original: Option<Contents>, partition: (&str, i32)) -> Option<Contents> {
+    pub(super) fn copy(
+        self,
+        original: Option<Contents>,
+        partition: (&str, i32),
+    ) -> Option<Contents> {
         let mut copy = original.or(Some(self.contents).filter(|it| it.value.is_some()))?;
         let place = format!("{}:{}:{}", partition.0, partition.1, self.offset);
         copy.headers.retain(|it| it.0 != RESENT_FROM);

@@ -8,7 +8,10 @@ use std::{
     time::Instant,
 };
 
-use millrace_engine::{acl::{Operation, ResourceType}, types::PartitionIndex};
+use millrace_engine::{
+    acl::{Operation, ResourceType},
+    types::PartitionIndex,
+};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
@@ -112,7 +115,8 @@ impl Job for Resend {
         }
         found.letters.retain(|origin, _| targets.contains_key(origin));
         let names = Vec::from_iter(targets.values().map(|it| it.name.as_str()));
-        let notes = if self.found.is_none() { readers(&mut user.admin, &names) } else { Vec::new() };
+        let notes =
+            if self.found.is_none() { readers(&mut user.admin, &names) } else { Vec::new() };
         let mut notes = notes.into_iter();
         let items = found.letters.iter().zip(&names).map(|((origin, count), name)| {
             let from = if origin.is_empty() || origin == name { "" } else { " from " };
@@ -120,10 +124,12 @@ impl Job for Resend {
             let new = format!("{}{from}{origin}", counted(*count, "record"));
             Item::new(*name, None, Some(new)).with_note(notes.next().unwrap_or_default())
         });
-        let writes = names.iter().map(|it| (Operation::Write, ResourceType::Topic, (*it).to_owned()));
+        let writes =
+            names.iter().map(|it| (Operation::Write, ResourceType::Topic, (*it).to_owned()));
         let named = found.letters.keys().map(String::as_str).chain(names.iter().copied());
         let named = Vec::from_iter(BTreeSet::from_iter(named.filter(|it| !it.is_empty())));
-        warnings.extend([FORGED, EFFECTS].map(str::to_owned).into_iter().filter(|_| !names.is_empty()));
+        warnings
+            .extend([FORGED, EFFECTS].map(str::to_owned).into_iter().filter(|_| !names.is_empty()));
         let ids = targets.values().chain([&source]).map(|it| it.topic_id.to_string());
         let plan = Plan {
             title: format!("Resend the dead letters of the topic {}", self.topic),
@@ -174,26 +180,41 @@ impl Job for Resend {
 
 impl Resend {
     /// Counts the letters for as long as a preview may take.
-    fn find(&self, user: &mut User, topic: &TopicInfo, warnings: &mut Vec<String>) -> Result<Found> {
+    fn find(
+        &self,
+        user: &mut User,
+        topic: &TopicInfo,
+        warnings: &mut Vec<String>,
+    ) -> Result<Found> {
         let (mut found, mut read) = (Found::default(), Tally::default());
         let (name, deadline) = (Arc::from(&*self.topic), Instant::now() + 5 * CONSOLE_RESEND_TIME);
         let (mut empty, mut others) = (0, 0);
         for (index, all) in self.offsets(user, topic)? {
             let (mut rest, mut count) = (all.clone(), 0);
-            while !rest.is_empty() && (Instant::now() < deadline || rest == all && read.count() == 0) {
+            while !rest.is_empty()
+                && (Instant::now() < deadline || rest == all && read.count() == 0)
+            {
                 let partition = (&name, index);
-                user.admin.read_some(partition, &mut rest, CONSOLE_FETCH_BYTES, ReadCommitted, &mut |it| {
-                    let origin = Origin::of(it).topic;
-                    count += 1;
-                    if self.only.as_ref().is_some_and(|only| **only != *origin) {
-                        return;
-                    }
-                    if found.letters.len() >= CONSOLE_ROWS && !found.letters.contains_key(&*origin) {
-                        return others += 1;
-                    }
-                    *found.letters.entry(origin.to_string()).or_default() += 1;
-                    empty += usize::from(it.value.is_none());
-                })?;
+                user.admin.read_some(
+                    partition,
+                    &mut rest,
+                    CONSOLE_FETCH_BYTES,
+                    ReadCommitted,
+                    &mut |it| {
+                        let origin = Origin::of(it).topic;
+                        count += 1;
+                        if self.only.as_ref().is_some_and(|only| **only != *origin) {
+                            return;
+                        }
+                        if found.letters.len() >= CONSOLE_ROWS
+                            && !found.letters.contains_key(&*origin)
+                        {
+                            return others += 1;
+                        }
+                        *found.letters.entry(origin.to_string()).or_default() += 1;
+                        empty += usize::from(it.value.is_none());
+                    },
+                )?;
             }
             read.add((&name, index), all.start..rest.start, count);
             found.offsets.insert(index, all.start..rest.start);
@@ -208,7 +229,8 @@ impl Resend {
         }
         record_read(read, user);
         let [empty, others] = [empty, others].map(|it| (it > 0).then(|| counted(it, "letter")));
-        warnings.extend(others.map(|it| format!("Left out {it} of further topics. Choose one topic.")));
+        warnings
+            .extend(others.map(|it| format!("Left out {it} of further topics. Choose one topic.")));
         warnings.extend(empty.map(|it| {
             format!("Found {it} without a value. Those are skipped if their original is gone.")
         }));
@@ -228,7 +250,8 @@ impl Resend {
         }
         let starts = user.admin.offsets_once(&partitions, OffsetSpec::Earliest, ReadCommitted)?;
         let ends = user.admin.offsets_once(&partitions, OffsetSpec::Latest, ReadCommitted)?;
-        let (first, after) = (self.first.unwrap_or(0), self.last.map_or(i64::MAX, |it| it.saturating_add(1)));
+        let (first, after) =
+            (self.first.unwrap_or(0), self.last.map_or(i64::MAX, |it| it.saturating_add(1)));
         let mut offsets = BTreeMap::new();
         for (((_, index), start), end) in starts.into_iter().zip(ends.into_values()) {
             offsets.insert(index, start?.offset.max(first)..end?.offset.min(after));
@@ -258,7 +281,13 @@ impl Step {
                 (self.cursor.partition, self.cursor.offset) = (index, rest.start);
                 let (mut letters, bytes) = (Vec::new(), CONSOLE_FETCH_BYTES / 8);
                 let mut add = |it: &RecordView<'_>| letters.push(Letter::new(it));
-                user.admin.read_some((&self.topic, index), &mut rest, bytes, ReadCommitted, &mut add)?;
+                user.admin.read_some(
+                    (&self.topic, index),
+                    &mut rest,
+                    bytes,
+                    ReadCommitted,
+                    &mut add,
+                )?;
                 for letter in letters {
                     let offset = letter.offset;
                     self.cursor.offset = offset;
@@ -279,7 +308,8 @@ impl Step {
     fn resend(&mut self, letter: Letter, target: &TopicInfo, user: &mut User) -> Result<()> {
         let original = if letter.is_incomplete() { self.original(&letter, user)? } else { None };
         let Origin { topic, partition, .. } = &letter.origin;
-        let same = partition.filter(|it| **topic == *target.name && target.partition(*it).is_some());
+        let same =
+            partition.filter(|it| **topic == *target.name && target.partition(*it).is_some());
         let Some(copy) = letter.copy(original, (&self.topic, self.cursor.partition)) else {
             self.cursor.skipped = self.cursor.skipped.saturating_add(1);
             return Ok(());
@@ -291,15 +321,18 @@ impl Step {
 
     /// `None` if the record is gone, or if the user may not read it.
     fn original(&mut self, letter: &Letter, user: &mut User) -> Result<Option<Contents>> {
-        let Origin { topic, partition: Some(index), offset: Some(offset), .. } = &letter.origin else {
+        let Origin { topic, partition: Some(index), offset: Some(offset), .. } = &letter.origin
+        else {
             return Ok(None);
         };
         let key = (topic.clone(), *index);
         if !self.ends.contains_key(&key) {
             let may_read = user.viewer.allows(Operation::Read, ResourceType::Topic.named(topic));
             let image = user.viewer.image();
-            let exists = image.topic(topic).is_some_and(|it| it.partition(PartitionIndex(*index)).is_some());
-            let end = (may_read && exists).then(|| user.admin.list_offset(topic, *index, OffsetSpec::Latest));
+            let exists =
+                image.topic(topic).is_some_and(|it| it.partition(PartitionIndex(*index)).is_some());
+            let end = (may_read && exists)
+                .then(|| user.admin.list_offset(topic, *index, OffsetSpec::Latest));
             self.ends.insert(key.clone(), end.transpose()?.map_or(0, |it| it.offset));
         }
         let mut original = None;

@@ -85,7 +85,8 @@ impl Job for SendRecord {
         let key = key.map_or("no key".to_owned(), |it| format!("a key of {} bytes", it.len()));
         let topics: &[&str] = &[&self.topic];
         let note = (!self.is_previewed).then(|| readers(&mut user.admin, topics).concat());
-        let item = Item::new(format!("{}-{index}", self.topic), None, Some(format!("{what} with {key}")));
+        let item =
+            Item::new(format!("{}-{index}", self.topic), None, Some(format!("{what} with {key}")));
         let plan = Plan {
             title: format!("Send a record to the topic {}", self.topic),
             items: vec![item.with_note(note.unwrap_or_default())],

@@ -70,7 +70,11 @@ impl Sender {
             .map_err(|error| ClientError::invalid(error.to_string()))?;
         // The client has retried a retriable error, and any attempt may have been stored.
         let sent = admin.produce_batch((topic, index), &batch).map_err(|error| {
-            if error.is_retriable() { ClientError::new(Kind::TimedOut, error.to_string()) } else { error }
+            if error.is_retriable() {
+                ClientError::new(Kind::TimedOut, error.to_string())
+            } else {
+                error
+            }
         });
         match &sent {
             Ok(offset) => {

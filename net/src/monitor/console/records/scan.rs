@@ -22,7 +22,11 @@ use crate::{
         CONSOLE_BATCH_BYTES, CONSOLE_DETAIL_BYTES, CONSOLE_FETCH_BYTES, CONSOLE_PREVIEW_BYTES,
         CONSOLE_RANGES, CONSOLE_RECORDS, CONSOLE_SCAN_TIME,
     },
-    monitor::console::{Viewer, refusal::{Refusal, Result, explain}, tally::Tally},
+    monitor::console::{
+        Viewer,
+        refusal::{Refusal, Result, explain},
+        tally::Tally,
+    },
     registry::Decoder,
 };
 
@@ -171,7 +175,11 @@ impl Scan {
     }
 
     /// The bytes that [`Scan::of_one_record`] has asked for.
-    pub(in crate::monitor::console) fn download(mut self, admin: &mut Admin, viewer: &Viewer) -> Result<Vec<u8>> {
+    pub(in crate::monitor::console) fn download(
+        mut self,
+        admin: &mut Admin,
+        viewer: &Viewer,
+    ) -> Result<Vec<u8>> {
         admin.metadata(Some(&[&self.source.topic]))?;
         let (mut range, mut found) = (self.ranges.remove(0), Findings::new(1));
         let (offsets, mut tally) = (range.from..range.to, Tally::default());
@@ -188,7 +196,11 @@ impl Scan {
     }
 
     /// Reads the ranges in their order. `reached` has an entry for each one that had its turn.
-    pub(in crate::monitor::console) fn run(mut self, admin: &mut Admin, viewer: &Viewer) -> Result<Value> {
+    pub(in crate::monitor::console) fn run(
+        mut self,
+        admin: &mut Admin,
+        viewer: &Viewer,
+    ) -> Result<Value> {
         admin.metadata(Some(&[&self.source.topic]))?;
         let (mut found, mut reached, mut tally) = (Findings::new(0), Vec::new(), Tally::default());
         let most = if self.form == Form::List { CONSOLE_RECORDS } else { 1 };
