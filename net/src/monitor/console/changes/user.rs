@@ -32,7 +32,6 @@ pub(super) struct User {
     pub(super) cursor: Option<Value>,
     /// Whether the console may read records for this user.
     pub(super) shows_records: bool,
-    way: Way,
 }
 
 impl User {
@@ -47,18 +46,13 @@ impl User {
             match Admin::connect_through(links(&way, &viewer, action)) {
                 Ok(admin) => {
                     let (cursor, shows_records) = (None, false);
-                    return Ok(Self { admin, viewer, action, cursor, shows_records, way });
+                    return Ok(Self { admin, viewer, action, cursor, shows_records });
                 }
                 Err(error) if error.is_authentication_failure() => failure = error,
                 Err(error) => return Err(error),
             }
         }
         Err(failure)
-    }
-
-    /// New connections with the same login, for a client other than [`User::admin`].
-    pub(super) fn links(&self) -> Links {
-        links(&self.way, &self.viewer, self.action)
     }
 
     /// The topic with its ID and partitions. Fails if it is unknown or the user may not see it.
