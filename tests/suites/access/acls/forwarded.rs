@@ -8,11 +8,15 @@ use millrace_engine::acl::{
     ResourceType::{Group, Topic},
 };
 use millrace_net::wire::{
-    ApiKey, Forwarded,
+    Forwarded,
     api_versions::ApiVersionsRequest,
     typed::{consumer_group_heartbeat::ConsumerGroupHeartbeatRequest, metadata::MetadataRequest},
 };
-use millrace_tests::{cluster::eventually, filled, wire::Connection};
+use millrace_tests::{
+    cluster::eventually,
+    filled,
+    wire::{ApiKey, Connection},
+};
 
 use super::{
     Client, acl,
