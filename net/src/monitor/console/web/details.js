@@ -83,8 +83,7 @@ export function drawGroup(group) {
     [isShare ? "Start offset" : "Committed offset", (it) => count(it.committed)],
     ["End offset", (it) => count(it.end)],
     ...lagColumns(partitions.rows),
-    ["Next record", nextRecord, "left"],
-    ["", (it) => (it.lag > 0 ? skipButton(group.id, it.topic, it.partition) : null)],
+    ["Next record", (it) => [nextRecord(it), " ", skipButton(group.id, it)], "left"],
   ], partitions.rows);
   pager("offsets", partitions, partitions.total === 0 ? "No offsets and no assignment." : "");
 }

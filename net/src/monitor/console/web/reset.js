@@ -42,6 +42,6 @@ defineJob(JOB, {
 /** @type {(group: string) => Child} */
 export const resetButton = (group) => changeButton("Reset offsets", JOB, { group });
 
-/** @type {(group: string, topic: string, partition: number) => Child} */
-export const skipButton = (group, topic, partition) =>
-  changeButton("Skip one record", JOB, { group, topic, partition, to: "skip" }, true);
+/** @type {(group: string, row: {topic: string, partition: number, lag: number}) => Child} */
+export const skipButton = (group, { topic, partition, lag }) =>
+  lag > 0 ? changeButton("Skip", JOB, { group, topic, partition, to: "skip" }, true) : null;

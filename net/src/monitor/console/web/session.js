@@ -25,7 +25,8 @@ login.signIn = () => {
 
 /** @type {() => Promise<void>} Resolves when the user may ask for a change. */
 export async function signInForChanges() {
-  if (changesNeedSignIn) await login.signIn();
+  const hasLostLogin = byId("sign-out") && !login.authorization;
+  if (changesNeedSignIn || hasLostLogin) await login.signIn();
 }
 
 /**
