@@ -2,7 +2,10 @@
 //!
 //! Those rules ignore logical types, so a value must also keep its meaning.
 
-use std::collections::{HashMap, HashSet};
+use std::{
+    collections::{HashMap, HashSet},
+    mem::discriminant,
+};
 
 use super::{
     defaults,
@@ -94,6 +97,11 @@ impl Check<'_> {
         });
     }
 
+    /// `name` is what Avro's `SchemaCompatibility` calls the problem, and what users search for.
+    fn report_as(&mut self, name: &str, path: &str, problem: &str) {
+        self.report(path, &format!("{problem} ({name})"));
+    }
+
     fn types(&mut self, read: Id, written: Id, path: &str) {
         if !self.seen.insert((read, written)) {
             return;
@@ -109,18 +117,26 @@ impl Check<'_> {
                 let exact = fitting().find(|it| model.node(**it).name == writer.name);
                 match exact.or(fitting().next()) {
                     Some(branch) => self.types(*branch, written, path),
-                    None => self.report(path, &format!("has no branch for {}", writer.name)),
+                    None => {
+                        let problem = format!("has no branch for {}", writer.name);
+                        self.report_as("MISSING_UNION_BRANCH", path, &problem);
+                    }
                 }
             }
             _ if !matches(reader, writer) => {
-                self.report(path, &format!("is {}, and the data has {}", reader.name, writer.name));
+                let is_same_kind = discriminant(&reader.kind) == discriminant(&writer.kind);
+                let is_renamed = is_same_kind && !matches!(reader.kind, Type::Primitive(_));
+                let problem = format!("is {}, and the data has {}", reader.name, writer.name);
+                let name = if is_renamed { "NAME_MISMATCH" } else { "TYPE_MISMATCH" };
+                self.report_as(name, path, &problem);
             }
             (Type::Array(read), Type::Array(written)) | (Type::Map(read), Type::Map(written)) => {
                 self.types(*read, *written, path);
             }
             (Type::Record(read), Type::Record(written)) => self.fields(read, written, path),
             (Type::Fixed(read), Type::Fixed(written)) if read != written => {
-                self.report(path, &format!("has {read} bytes, and the data has {written}"));
+                let problem = format!("has {read} bytes, and the data has {written}");
+                self.report_as("FIXED_SIZE_MISMATCH", path, &problem);
             }
             (Type::Enum(read, default), Type::Enum(written, _)) => {
                 let read = HashSet::<_>::from_iter(read);
@@ -128,7 +144,8 @@ impl Check<'_> {
                 if let Some(symbol) =
                     missing.filter(|_| default.iter().all(|it| !read.contains(it)))
                 {
-                    self.report(path, &format!("lacks the symbol {symbol}, and has no default"));
+                    let problem = format!("lacks the symbol {symbol}, and has no default");
+                    self.report_as("MISSING_ENUM_SYMBOLS", path, &problem);
                 }
             }
             _ => {
@@ -164,7 +181,11 @@ impl Check<'_> {
                 ([], Some(_)) => {
                     self.report(&path, "has an invalid default, and is not in the data")
                 }
-                ([], None) => self.report(&path, "has no default, and is not in the data"),
+                ([], None) => self.report_as(
+                    "READER_FIELD_MISSING_DEFAULT_VALUE",
+                    &path,
+                    "has no default, and is not in the data",
+                ),
             }
         }
     }

@@ -153,3 +153,21 @@ fn normalizing_sorts_attributes_and_converts_defaults() {
     assert_eq!(source.normalize().as_deref(), Ok(expected));
     assert_eq!(canonical(&avro(expected)), canonical(&source));
 }
+
+#[test]
+fn a_problem_has_the_name_that_avro_gives_it() {
+    let fixed = |name: &str, size: u32| json!({"type": "fixed", "name": name, "size": size});
+    let symbol = |it: &str| json!({"type": "enum", "name": "E", "symbols": [it]});
+    for (new, old, name) in [
+        (json!("int"), json!("long"), "(TYPE_MISMATCH)"),
+        (fixed("A", 1), json!("bytes"), "(TYPE_MISMATCH)"),
+        (fixed("A", 1), fixed("B", 1), "(NAME_MISMATCH)"),
+        (fixed("A", 1), fixed("A", 2), "(FIXED_SIZE_MISMATCH)"),
+        (symbol("A"), symbol("B"), "(MISSING_ENUM_SYMBOLS)"),
+        (json!(["int"]), json!("string"), "(MISSING_UNION_BRANCH)"),
+    ] {
+        assert!(problems(&of_type(&new), &of_type(&old)).ends_with(name), "{new} {old}");
+    }
+    let added = problems(&of_type(&json!("int")), &record(&json!([])));
+    assert!(added.ends_with("(READER_FIELD_MISSING_DEFAULT_VALUE)"), "{added}");
+}
