@@ -70,7 +70,10 @@ pub(super) fn sketch(kind: &str, text: &str) -> Sketch {
 
 /// Whether two texts differ at most in their spacing and their comments.
 pub(super) fn is_spaced_alike(one: &str, other: &str) -> bool {
-    lexemes(one).zip(lexemes(other)).is_some_and(|(one, other)| one.eq(other))
+    // A subject's versions have a long start in common, and counting is far quicker than scanning.
+    let signs = |text: &str| text.bytes().map(|it| u32::from(it.is_ascii_graphic())).sum::<u32>();
+    (one.contains('/') || other.contains('/') || signs(one) == signs(other))
+        && lexemes(one).zip(lexemes(other)).is_some_and(|(one, other)| one.eq(other))
 }
 
 fn number_of(lexeme: &str) -> Option<f64> {
