@@ -115,6 +115,22 @@ fn offsets_and_lags_are_shown_and_moved() {
 }
 
 #[test]
+fn a_reset_names_each_partition_that_misses_its_target() {
+    let broker = start();
+    let server = broker.bootstrap();
+    let reset = |flags| outcome(&server, &format!("groups reset-offsets g --export {flags}"));
+    let (code, printed, said) = reset("--topic line --to-offset 3");
+    assert_eq!((code, printed.as_str()), (Some(0), "line,0,3 line,1,1"), "{said}");
+    assert!(said.contains("line-1: offset 3 is outside the range 0 to 1; using 1"), "{said}");
+    assert!(!said.contains("line-0"), "{said}");
+    let (code, _, said) = reset("--topic line:1 --shift-by 1 --execute");
+    assert!(code == Some(1) && said.contains("line-1 has no committed offset to shift"), "{said}");
+    let (code, _, said) = reset("--topic line:0,7,8 --to-earliest --execute");
+    assert!(code == Some(1) && said.contains("line-7: ") && said.contains("line-8: "), "{said}");
+    assert_eq!(done(&broker, &["groups", "list"], ""), "");
+}
+
+#[test]
 fn a_missing_group_hides_no_other_and_an_offset_beyond_the_end_is_named() {
     let broker = start();
     consumed(&broker, "g", &["--from-beginning", "--exit-at-end"]);
