@@ -9,7 +9,7 @@ use std::{
 };
 
 use millrace_net::client::{
-    admin::{Admin, NewTopic},
+    admin::{Admin, GroupKind, NewTopic},
     config::{ClientConfig, ProducerConfig},
     transaction::{TransactionConfig, TransactionalProducer},
 };
@@ -129,6 +129,37 @@ fn each_reset_is_previewed_applied_and_undone_and_its_command_does_the_same() {
     eventually("the topic is new", || admin.create_topic(&NewTopic::new("t"), false).ok());
     commit(&mut admin, "g", "t", &[9]);
     assert_eq!((page.post("apply", &order).0, offsets(&mut admin, "g")), (409, vec![9]));
+}
+
+#[test]
+fn a_share_group_is_reset_and_wrong_forms_are_explained() {
+    let (_broker, listener, mut admin) =
+        start_open(&[("share.coordinator.state.topic.num.partitions", "1")]);
+    let page = Page::new(&listener, "");
+    let mut starts = || {
+        let progress = admin.group_progress("q", GroupKind::Share).expect("it responds");
+        Vec::from_iter(progress.offsets().values().map(|it| it.offset))
+    };
+    page.change(RESET, &json!({ "group": "q", "share": true, "topic": "t", "to": "earliest" }));
+    let report =
+        page.change(RESET, &json!({ "group": "q", "topic": "t", "partition": 0, "to": "skip" }));
+    assert_eq!(starts(), [1, 0]);
+    page.undo(&report);
+    assert_eq!(starts(), [0, 0]);
+    for (mut form, reason) in [
+        (json!({ "to": "latest", "topic": "missing" }), "topic missing: "),
+        (json!({ "to": "latest", "topic": "t", "partition": 2 }), "no such partition"),
+        (json!({ "to": "skip", "topic": "t", "partition": 1 }), "has read every record"),
+        (json!({ "to": "skip" }), "Choose a topic"),
+        (json!({ "to": "offset", "value": 1.5 }), "The form is invalid"),
+    ] {
+        form["group"] = "q".into();
+        let (status, text) = page.post("preview", &json!({ "job": RESET, "form": form }));
+        assert!(
+            (400..500).contains(&status) && text.to_string().contains(reason),
+            "{status} {text}"
+        );
+    }
 }
 
 #[test]

@@ -47,7 +47,7 @@ pub(super) struct Context {
 }
 
 /// Previews or applies. Every error means that nothing was changed, and has a status below 500.
-pub(super) fn run<J: Job>(order: Order, context: Context) -> Result<Value> {
+pub(super) fn run<J: Job>(order: &Order, context: Context) -> Result<Value> {
     let Context { viewer, is_preview, ways, shows_records, server } = context;
     let job = J::deserialize(&order.form)
         .map_err(|why| Refusal::invalid(format!("The form is invalid: {why}")))?;
@@ -68,7 +68,7 @@ pub(super) fn run<J: Job>(order: Order, context: Context) -> Result<Value> {
         let commands = plan.commands.take().unwrap_or_else(|| job.commands());
         return Ok(preview(&plan, &user, &lines(commands, &server)));
     }
-    check(&plan, &order)?;
+    check(&plan, order)?;
     user.admin.never_repeat_requests();
     let report = job.apply(work, &mut user);
     let failed = |error: ClientError| plan.items.iter().map(|_| Err(error.clone())).collect();

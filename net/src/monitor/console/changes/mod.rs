@@ -55,7 +55,7 @@ use crate::{
 pub(super) const PREVIEW: &str = "/console/preview";
 pub(super) const APPLY: &str = "/console/apply";
 
-type Runner = fn(Order, Context) -> Result<Value>;
+type Runner = fn(&Order, Context) -> Result<Value>;
 
 /// The jobs, by the names that the page's forms have.
 #[rustfmt::skip]
@@ -192,7 +192,7 @@ fn dispatch(body: &[u8], context: Context) -> Result<Value> {
     let order: Order = serde_json::from_slice(body)
         .map_err(|why| Refusal::invalid(format!("The request is invalid: {why}")))?;
     let job = JOBS.iter().find(|(name, _)| *name == order.job);
-    job.ok_or_else(|| Refusal::not_found("There is no such job. Reload the page."))?.1(
-        order, context,
-    )
+    let (_, run) =
+        job.ok_or_else(|| Refusal::not_found("There is no such job. Reload the page."))?;
+    run(&order, context)
 }
