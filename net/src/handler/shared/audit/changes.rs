@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use millrace_engine::{config::is_public_setting, meta::Image, types::uuid_text};
+use millrace_engine::{config::is_public_setting, meta::Image, notice::Level, types::uuid_text};
 use serde_json::{Value, json};
 
 use super::before::Before;
@@ -126,8 +126,12 @@ pub(in crate::handler) fn settings_values<'a>(
     settings: impl Iterator<Item = (&'a str, Option<&'a str>)>,
 ) -> Value {
     let has_login = |text: &str| text.split_once("://").is_some_and(|it| it.1.contains('@'));
+    let is_level = |text: &str| Level::ALL.iter().any(|it| it.name() == text);
+    let is_public = |name: &str, text: &str| {
+        (is_public_setting(name) && !has_login(text)) || (name == "root" && is_level(text))
+    };
     let shown = |name, value: Option<&str>| match value {
-        Some(text) if !is_public_setting(name) || has_login(text) => json!({ "hidden": true }),
+        Some(text) if !is_public(name, text) => json!({ "hidden": true }),
         value => value.into(),
     };
     settings.map(|(name, value)| (name, shown(name, value))).collect()
