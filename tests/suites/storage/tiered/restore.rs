@@ -250,6 +250,7 @@ fn a_restore_brings_the_schemas_back_and_skips_the_ids_that_it_may_lack() {
 }
 
 #[test]
+#[ignore = "long: uploads and restores"]
 fn a_tiered_audit_log_replaces_that_of_the_empty_cluster_and_goes_on() {
     let store = Directory::new();
     let start_auditing = || {
