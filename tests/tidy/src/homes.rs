@@ -57,6 +57,7 @@ const HOMES: &[(&str, &[&str])] = &[
             "engine/src/log/compaction/",
             "engine/src/shard/delivery/session.rs",
             "engine/src/shard/transactions/markers.rs",
+            "net/src/handler/shared/audit_topic.rs",
             "net/src/handler/shared/fan_out.rs",
             "net/src/broker/replay.rs",
             "engine/src/cluster/drains.rs",
@@ -126,6 +127,9 @@ const HOMES: &[(&str, &[&str])] = &[
     (
         "serde_json",
         &[
+            "net/src/audit/",
+            "tests/src/audit_log.rs",
+            "tests/suites/access/security/audit_log.rs",
             "tools/src/logging/",
             "tools/src/json.rs",
             "tools/src/places.rs",
