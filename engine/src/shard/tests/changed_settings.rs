@@ -93,7 +93,7 @@ const TABLE: &[(Effect, &str)] = &[
          leader.replication.throttled.rate leader.replication.throttled.replicas
          millrace.decommissioned.brokers millrace.drained.brokers millrace.removed.voters
          millrace.tier.restore remote.log.delete.on.disable remote.storage.enable
-         errors.deadletterqueue.group.enable millrace.node.restrictions",
+         errors.deadletterqueue.group.enable millrace.node.restrictions millrace.audit.enable",
     ),
 ];
 
