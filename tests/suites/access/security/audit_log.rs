@@ -1,12 +1,15 @@
 //! The audit log's topic, its logins and denials, and what happens when it cannot be written.
 
-use std::{fs, net::SocketAddr};
+use std::{collections::BTreeMap, fs, net::SocketAddr};
 
-use millrace_net::wire::ApiKey;
+use millrace_net::{
+    client::admin::{Acl, AclEntry, Operation, PatternType, PermissionType, ResourceType},
+    wire::ApiKey,
+};
 use millrace_tests::{
     audit_log::{TOPIC, TURN_OFF, TURN_ON, nodes_of, records, wait_for},
     cluster::{Cluster, eventually},
-    cluster_admin::STEADY,
+    cluster_admin::{STEADY, partitions_at},
     command,
     kernel::Signal,
     mount::{Mount, may_mount},
@@ -230,6 +233,48 @@ fn a_full_disk_delays_the_events_and_blocks_no_login_and_no_produce() {
 }
 
 #[test]
+#[ignore = "long: fills a queue of 16 MiB"]
+fn large_changes_are_split_and_those_that_overflow_the_queue_are_counted() {
+    const REQUESTS: u64 = 60;
+    const ACLS: u64 = 1_000;
+    if !may_mount() {
+        return;
+    }
+    let mount = Mount::ext4(400, 400);
+    let mut rig = Rig::configure("SASL_PLAINTEXT", &SECURED);
+    rig.node().set("log.dirs", &mount.path().join("data").to_string_lossy());
+    rig.node().start();
+    let fillers = mount.fill_inodes().expect("full");
+    rig.run(TURN_ON, "").expect("it is on");
+    let acls = Vec::from_iter((0..ACLS).map(|number| {
+        let entry = AclEntry {
+            principal: format!("User:{number:0200}").into(),
+            host: "*".into(),
+            operation: Operation::Read,
+            permission: PermissionType::Allow,
+        };
+        Acl { kind: ResourceType::Topic, pattern: PatternType::Literal, name: "a".into(), entry }
+    }));
+    let mut admin = rig.cluster.admin();
+    (0..REQUESTS).for_each(|_| admin.create_acls(&acls).expect("the change goes on"));
+    fs::remove_dir_all(fillers).expect("our own files");
+
+    let bootstrap = rig.cluster.bootstrap();
+    let events = wait_for(&bootstrap, CHANGES, |it| !nodes_of(it, "EventsDropped").is_empty());
+    let dropped = count(&events, |it| it["api"]["operation"] == "EventsDropped");
+    let stored = count(&events, |it| it["unmapped"]["part"] == 1);
+    assert!(dropped > 0 && stored + dropped == REQUESTS, "{stored} and {dropped}");
+    let mut sizes = BTreeMap::new();
+    for part in events.iter().filter(|it| it["api"]["operation"] == "CreateAcls") {
+        let size = sizes.entry(part["metadata"]["correlation_uid"].to_string()).or_insert(0);
+        *size += part["resources"].as_array().map_or(0, Vec::len) as u64;
+    }
+    assert!(sizes.len() as u64 == stored && sizes.values().all(|it| *it == ACLS), "{sizes:?}");
+    let last = events.last().and_then(|it| it["metadata"]["sequence"].as_u64());
+    assert!(last >= Some(events.len() as u64 + dropped), "the sequence shows the gap");
+}
+
+#[test]
 fn a_lost_quorum_delays_the_events_and_blocks_no_login_and_no_produce() {
     let mut cluster = Cluster::configure(&["127.0.0.1"; 3], 3, &STEADY);
     let secure = [(); 3].map(|()| SocketAddr::from(([127, 0, 0, 1], free_port())));
@@ -248,8 +293,7 @@ fn a_lost_quorum_delays_the_events_and_blocks_no_login_and_no_produce() {
     wait_for(&bootstrap, CHANGES, |it| nodes_of(it, "AuditOn").len() == 3);
     cluster.wait_for_isr(TOPIC, &[1, 2, 3]);
     // This node appends the logins, but cannot commit them.
-    let last =
-        millrace_tests::cluster_admin::partitions_at(cluster.node(1).address(), TOPIC)[1].leader;
+    let last = partitions_at(cluster.node(1).address(), TOPIC)[1].leader;
     let address = secure[usize::try_from(last - 1).expect("a node")];
     cluster.create_topic("orders", &[&[last]], &[]);
     let others = Vec::from_iter((1..=3).filter(|it| *it != last));
