@@ -34,6 +34,9 @@ use crate::{
     limits::{CONSOLE_FETCH_BYTES, CONSOLE_RESEND_TIME, CONSOLE_ROWS},
 };
 
+/// A compressed batch can have millions of records.
+const LETTERS_AT_ONCE: i64 = 1_000;
+
 const EFFECTS: &str = "Every group of a target topic gets the copies, after the records that are \
     there now. In a compacted topic, a copy replaces a newer value of its key. The letters stay \
     where they are, so resending them again makes second copies.";
@@ -119,17 +122,19 @@ impl Job for Resend {
             if self.found.is_none() { readers(&mut user.admin, &names) } else { Vec::new() };
         let mut notes = notes.into_iter();
         let items = found.letters.iter().zip(&names).map(|((origin, count), name)| {
-            let from = if origin.is_empty() || origin == name { "" } else { " from " };
-            let origin = if from.is_empty() { "" } else { origin };
-            let new = format!("{}{from}{origin}", counted(*count, "record"));
+            let mut new = counted(*count, "record");
+            if !origin.is_empty() && origin != name {
+                new.extend([" from ", origin]);
+            }
             Item::new(*name, None, Some(new)).with_note(notes.next().unwrap_or_default())
         });
         let writes =
             names.iter().map(|it| (Operation::Write, ResourceType::Topic, (*it).to_owned()));
         let named = found.letters.keys().map(String::as_str).chain(names.iter().copied());
         let named = Vec::from_iter(BTreeSet::from_iter(named.filter(|it| !it.is_empty())));
-        warnings
-            .extend([FORGED, EFFECTS].map(str::to_owned).into_iter().filter(|_| !names.is_empty()));
+        if !names.is_empty() {
+            warnings.extend([FORGED, EFFECTS].map(str::to_owned));
+        }
         let ids = targets.values().chain([&source]).map(|it| it.topic_id.to_string());
         let plan = Plan {
             title: format!("Resend the dead letters of the topic {}", self.topic),
@@ -151,6 +156,7 @@ impl Job for Resend {
             topic: self.topic.as_str().into(),
             cursor: cursor.unwrap_or_default(),
             deadline: Instant::now() + CONSOLE_RESEND_TIME,
+            has_begun: false,
             sender: Sender::new(&mut user.admin)?,
             read: Tally::default(),
             ends: BTreeMap::new(),
@@ -163,12 +169,13 @@ impl Job for Resend {
         let mut summary = format!("Sent {}.", counted(cursor.sent, "record"));
         if cursor.skipped > 0 {
             let letters = counted(cursor.skipped, "letter");
-            summary += &format!(" Skipped {letters} with no value and no readable original.");
+            summary.extend([" Skipped ", &letters, " with no value and no readable original."]);
         }
         let is_done = matches!(result, Ok(true));
         if !is_done {
             let Cursor { partition, offset, .. } = cursor;
-            summary += &format!(" The rest starts at offset {offset} of partition {partition}.");
+            summary =
+                format!("{summary} The rest starts at offset {offset} of partition {partition}.");
         }
         if let (Err(error), 0) = (&result, cursor.sent) {
             return Err(error.clone());
@@ -188,33 +195,25 @@ impl Resend {
     ) -> Result<Found> {
         let (mut found, mut read) = (Found::default(), Tally::default());
         let (name, deadline) = (Arc::from(&*self.topic), Instant::now() + 5 * CONSOLE_RESEND_TIME);
-        let (mut empty, mut others) = (0, 0);
+        let (mut empty, mut others, bytes) = (0, 0, CONSOLE_FETCH_BYTES);
         for (index, all) in self.offsets(user, topic)? {
             let (mut rest, mut count) = (all.clone(), 0);
+            let mut add = |record: &RecordView<'_>| {
+                let origin = Origin::of(record).topic;
+                count += 1;
+                if self.only.as_ref().is_some_and(|only| **only != *origin) {
+                    return;
+                }
+                if found.letters.len() >= CONSOLE_ROWS && !found.letters.contains_key(&*origin) {
+                    return others += 1;
+                }
+                *found.letters.entry(origin.to_string()).or_default() += 1;
+                empty += usize::from(record.value.is_none());
+            };
             while !rest.is_empty()
                 && (Instant::now() < deadline || rest == all && read.count() == 0)
             {
-                let partition = (&name, index);
-                user.admin.read_some(
-                    partition,
-                    &mut rest,
-                    CONSOLE_FETCH_BYTES,
-                    ReadCommitted,
-                    &mut |it| {
-                        let origin = Origin::of(it).topic;
-                        count += 1;
-                        if self.only.as_ref().is_some_and(|only| **only != *origin) {
-                            return;
-                        }
-                        if found.letters.len() >= CONSOLE_ROWS
-                            && !found.letters.contains_key(&*origin)
-                        {
-                            return others += 1;
-                        }
-                        *found.letters.entry(origin.to_string()).or_default() += 1;
-                        empty += usize::from(it.value.is_none());
-                    },
-                )?;
+                user.admin.read_some((&name, index), &mut rest, bytes, ReadCommitted, &mut add)?;
             }
             read.add((&name, index), all.start..rest.start, count);
             found.offsets.insert(index, all.start..rest.start);
@@ -265,6 +264,8 @@ struct Step {
     topic: Arc<str>,
     cursor: Cursor,
     deadline: Instant,
+    /// It takes at least one letter, however late it is.
+    has_begun: bool,
     sender: Sender,
     read: Tally,
     /// The end of each partition that a letter has named, or 0 if the user cannot read it.
@@ -276,30 +277,28 @@ impl Step {
     fn run(&mut self, work: &Work, user: &mut User) -> Result<bool> {
         for (&index, offsets) in work.offsets.range(self.cursor.partition..) {
             let from = if index == self.cursor.partition { self.cursor.offset } else { 0 };
-            let mut rest = offsets.start.max(from)..offsets.end;
-            while !rest.is_empty() {
-                (self.cursor.partition, self.cursor.offset) = (index, rest.start);
+            let mut next = offsets.start.max(from);
+            while next < offsets.end {
+                (self.cursor.partition, self.cursor.offset) = (index, next);
+                if Instant::now() >= self.deadline && self.has_begun {
+                    return Ok(false);
+                }
+                let mut some = next..offsets.end.min(next.saturating_add(LETTERS_AT_ONCE));
                 let (mut letters, bytes) = (Vec::new(), CONSOLE_FETCH_BYTES / 8);
                 let mut add = |it: &RecordView<'_>| letters.push(Letter::new(it));
-                user.admin.read_some(
-                    (&self.topic, index),
-                    &mut rest,
-                    bytes,
-                    ReadCommitted,
-                    &mut add,
-                )?;
+                let partition = (&self.topic, index);
+                user.admin.read_some(partition, &mut some, bytes, ReadCommitted, &mut add)?;
                 for letter in letters {
-                    let offset = letter.offset;
-                    self.cursor.offset = offset;
-                    if let Some(target) = work.targets.get(&*letter.origin.topic) {
-                        self.read.add((&self.topic, index), offset..offset + 1, 1);
-                        self.resend(letter, target, user)?;
-                    }
-                    self.cursor.offset = offset + 1;
-                    if Instant::now() >= self.deadline {
+                    self.cursor.offset = letter.offset;
+                    if Instant::now() >= self.deadline && letter.offset > next {
                         return Ok(false);
                     }
+                    if let Some(target) = work.targets.get(&*letter.origin.topic) {
+                        self.read.add((&self.topic, index), letter.offset..letter.offset + 1, 1);
+                        self.resend(letter, target, user)?;
+                    }
                 }
+                (next, self.has_begun) = (some.start, true);
             }
         }
         Ok(true)
