@@ -105,7 +105,9 @@ impl Audit {
             thread::sleep(POLL);
             for source in &mut sources {
                 let end = admin.list_offset(AUDIT_TOPIC, source.partition, OffsetSpec::Latest)?;
-                source.unread.end = end.offset;
+                // A log that has become shorter is a new topic.
+                let start = if end.offset < source.unread.start { 0 } else { source.unread.start };
+                source.unread = start..end.offset;
             }
         }
     }

@@ -212,10 +212,11 @@ impl<'a> Resource<'a> {
         match (&self.data["old"], &self.data["new"]) {
             (old @ Value::Object(_), new @ Value::Object(_)) => {
                 let names = BTreeSet::from_iter(fields(old).chain(fields(new)).map(|it| it.0));
-                words.extend(names.into_iter().map(|name| match old.get(name) {
+                let changes = names.into_iter().map(|name| match old.get(name) {
                     Some(old) => format!("{}: {} -> {}", text(name), shown(old), shown(&new[name])),
                     None => assigned((name, &new[name])),
-                }));
+                });
+                words.push(Vec::from_iter(changes).join(", "));
             }
             (old @ Value::Object(_), _) => {
                 words.push("was".to_owned());

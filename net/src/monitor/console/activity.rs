@@ -120,7 +120,10 @@ impl Step {
     fn row(&self, entry: &Entry) -> Value {
         let matching = || self.reader.filter.resources(entry);
         let shown = Vec::from_iter(matching().take(CONSOLE_RECORDS));
-        let resource = |it: &Resource<'_>| json!({ "type": it.kind, "name": it.name, "status": it.status(), "text": it.description() });
+        let resource = |it: &Resource<'_>| {
+            let text = it.description();
+            json!({ "type": it.kind, "name": it.name, "status": it.status(), "text": text })
+        };
         json!({
             "id": entry.id(),
             "offset": entry.offset,

@@ -236,8 +236,8 @@ fn in_a_browser_a_command_is_found_and_undone_by_a_user_who_may_read_the_log() {
     assert!(text.contains("<img src=x") && !text.contains('\u{202e}'), "{text}");
     assert!(browser.texts("img").is_empty());
     browser.go_to(&secured.url("#view=activity&resource=billing"));
-    eventually("it filters", || (browser.texts("#activity tbody tr").len() == 2).then_some(()));
-    browser.click("#activity [data-job]");
+    eventually("it filters", || (browser.texts("#activity tbody tr").len() == 3).then_some(()));
+    browser.click("#activity [data-job=reset-offsets]");
     assert!(browser.dialog("preview").contains("orders-052"));
     browser.apply();
     assert_eq!(offsets(&mut admin, "billing"), [2, 0, 0]);

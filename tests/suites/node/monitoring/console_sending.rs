@@ -11,6 +11,7 @@ use millrace_tests::{
 use serde_json::{Value, json};
 
 use super::{
+    browser::Browser,
     commit,
     console_activity::{events, run, start_auditing},
     producer, record,
@@ -202,6 +203,22 @@ fn resending_stops_at_a_refused_record_and_sends_nothing_that_came_after_the_pre
 }
 
 #[test]
+fn a_step_goes_on_at_its_cursor_through_several_partitions() {
+    let (broker, listener, _) = start_auditing(2);
+    run(&broker, "produce t --partition 1", "f\ng\n");
+    run(&broker, "topics create copy --partitions 1", "");
+    let page = Page::new(&listener, "");
+    let (_, mut order) = page.preview(RESEND, &json!({ "topic": "t", "to": "copy" }));
+    order["cursor"] = json!({ "partition": 0, "offset": 3, "sent": 3, "skipped": 0 });
+    while !order["cursor"].is_null() {
+        let mut report = page.post("apply", &order).1;
+        assert_eq!(report["items"][0]["outcome"], "done", "{report}");
+        order["cursor"] = report["cursor"].take();
+    }
+    assert_eq!(run(&broker, "consume copy --from-beginning -e", ""), "d\ne\nf\ng\n");
+}
+
+#[test]
 fn resending_needs_the_record_viewer() {
     let (_broker, listener) = start_broker(&[CHANGES]);
     let order = json!({ "job": RESEND, "form": { "topic": "dlq" } });
@@ -274,6 +291,10 @@ fn in_a_browser_records_are_sent_and_dead_letters_resent_as_the_user() {
     wait_for_records(&[(0, "k1", "<b>x</b>"), (1, "k1", "<b>x</b>"), (2, "k1", "")]);
 
     browser.click("#change-close");
+    find_in_activity(&secured, &browser);
+}
+
+fn find_in_activity(secured: &SecuredCluster, browser: &Browser) {
     browser.go_to(&secured.url("#view=activity&user=ops&outcome=success"));
     browser.wait_for("#activity td:nth-child(3)", &["SendRecord", "ResendRecords", "SendRecord"]);
     let sent = [2, 1, 0].map(|it| format!("count=1 offsets={{1=[{it},{it}]}}"));

@@ -61,6 +61,8 @@ async function step(own, offsets) {
   const filters = Object.fromEntries(FILTERS.map((key) => [key, value(key)]));
   const { events, spans, unreadable, end, before, isDone, isOn } = await load("activity", { ...filters, ...offsets });
   const isNewer = "from" in offsets;
+  // A log that has become shorter is a new topic.
+  if (isNewer && end < own.end && own === state) return openActivity();
   // So many events are new that the older ones would not follow them without a hole.
   if (isNewer && !isDone) Object.assign(own, { events: [], spans: [] });
   if (!isNewer || !isDone) Object.assign(own, { before, isDone });

@@ -31,13 +31,13 @@ function header(line) {
 defineJob(SEND, {
   title: ({ topic }) => `Send a record to the topic ${topic}`,
   fields: () => [
-    { name: "keyFormat", label: "Key", options: [TEXT, HEX, ["null", "No key"]] },
-    { name: "valueFormat", label: "Value", options: [TEXT, HEX, ["null", "None, for a tombstone"]] },
+    { name: "keyFormat", label: "Format of the key", options: [TEXT, HEX, ["null", "No key"]] },
+    { name: "valueFormat", label: "Format of the value", options: [TEXT, HEX, ["null", "None, for a tombstone"]] },
     { name: "partition", label: "Partition", type: "number", placeholder: "By the key" },
-    { name: "key", label: "The key", required: true, shownIf: (it) => it.keyFormat !== "null" },
+    { name: "key", label: "Key", required: true, shownIf: (it) => it.keyFormat !== "null" },
     {
       name: "value",
-      label: "The value, which is sent as it is, without a schema",
+      label: "Value, which is sent as it is, without a schema",
       type: "textarea",
       shownIf: (it) => it.valueFormat !== "null",
     },
