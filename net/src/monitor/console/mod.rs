@@ -1,4 +1,4 @@
-//! The read-only web console: static files, and the JSON that they poll.
+//! The web console: static files, and the JSON that they poll.
 //!
 //! | part | contents |
 //! |---|---|
@@ -7,11 +7,15 @@
 //! | `overview`, `shards`, `tables`, `metadata`, `schemas` | answers from this node's own state |
 //! | `workers` | the threads that ask the cluster |
 //! | `records`, `group`, `transactions`, `traffic` | answers that need those threads |
+//! | `activity`, `tally` | the audit log's view, and its events for records |
+//! | `changes` | previews and changes, as the signed-in user |
 //! | `health`, `periodic` | the shared diagnosis, and results that are renewed in the background |
 //!
 //! Names and records reach the page only as JSON strings, and the scripts only set them as text.
 
 mod access;
+mod activity;
+mod changes;
 mod files;
 mod group;
 mod health;
@@ -23,12 +27,16 @@ mod refusal;
 mod schemas;
 mod shards;
 mod tables;
+mod tally;
 mod traffic;
 mod transactions;
 mod viewer;
 mod workers;
 
-use std::{net::SocketAddr, sync::OnceLock};
+use std::{
+    net::SocketAddr,
+    sync::{Arc, OnceLock},
+};
 
 use millrace_engine::config::BrokerConfig;
 use serde_json::Value;
@@ -36,6 +44,7 @@ use serde_json::Value;
 pub(super) use self::viewer::Viewer;
 use self::{
     access::Access,
+    changes::{APPLY, Changes, PREVIEW},
     health::HealthWatch,
     refusal::{Refusal, Result},
     traffic::TrafficWatch,
@@ -45,13 +54,17 @@ use super::{own_client::OwnClient, view::View};
 use crate::{
     admin::{Reply, Request, Response, is_local_name},
     client::admin::Admin,
+    limits::{CONSOLE_QUEUE, CONSOLE_WORKERS},
     registry::Browser,
+    security::NodeSecurity,
 };
 
 const ACLS: &str = "/console/acls";
+const ACTIVITY: &str = "/console/activity";
 const GROUP: &str = "/console/group";
 const SCHEMA: &str = "/console/schema";
 const SCHEMAS: &str = "/console/schemas";
+const SESSION: &str = "/console/session";
 const SETTINGS: &str = "/console/settings";
 const SHARDS: &str = "/console/shards";
 const SUBSCRIPTIONS: &str = "/console/subscriptions";
@@ -69,16 +82,24 @@ pub(super) struct Console {
     is_broker: bool,
     /// It is set once the node serves clients. The error says why it cannot be a client itself.
     workers: OnceLock<std::result::Result<Workers, String>>,
+    changes: Changes,
     health: HealthWatch,
     traffic: TrafficWatch,
     registry: OnceLock<Browser>,
 }
 
 impl Console {
-    /// `listener` is the address of the metrics listener.
-    pub(super) fn new(config: &BrokerConfig, listener: Option<SocketAddr>) -> Self {
-        Self {
-            access: Access::new(config.metrics.console, listener),
+    /// `listener` is the address of the metrics listener. Fails if it is unsafe for changes.
+    pub(super) fn new(
+        config: &Arc<BrokerConfig>,
+        security: &NodeSecurity,
+        listener: Option<SocketAddr>,
+    ) -> std::result::Result<Self, String> {
+        let access = Access::new(config.metrics.console, listener);
+        let served = listener.filter(|_| access != Access::Nobody && config.cluster.is_broker);
+        Ok(Self {
+            access,
+            changes: Changes::new(config, security, served)?,
             has_local_metrics: config.metrics.console != Some(true)
                 && Access::new(None, listener) == Access::Local,
             shows_records: config.console_shows_records(),
@@ -87,19 +108,38 @@ impl Console {
             health: HealthWatch::default(),
             traffic: TrafficWatch::default(),
             registry: OnceLock::new(),
-        }
+        })
     }
 
     pub(super) fn is_on(&self) -> bool {
         self.access != Access::Nobody
     }
 
+    /// Whether `path` is a file of the page, which is the same on every node and needs no login.
+    pub(super) fn is_file(path: &str) -> bool {
+        files::find(path).is_some()
+    }
+
+    pub(super) fn takes_post(path: &str) -> bool {
+        matches!(path, PREVIEW | APPLY)
+    }
+
+    /// Whether a request needs a login on a node that has logins but no authorizer.
+    pub(super) fn needs_login(&self, request: &Request<'_>) -> bool {
+        match request.path() {
+            SESSION => request.has_authorization(),
+            PREVIEW | APPLY => self.changes.needs_login(),
+            path => self.is_private(path),
+        }
+    }
+
     /// Whether `path` reveals more than names, states and figures.
-    pub(super) fn is_private(&self, path: &str) -> bool {
+    fn is_private(&self, path: &str) -> bool {
         match path {
             ACLS | GROUP | SCHEMA | SCHEMAS | SETTINGS | SHARDS | SUBSCRIPTIONS | TRANSACTIONS => {
                 self.is_on()
             }
+            ACTIVITY => self.is_on(),
             OFFSETS | RECORDS | DOWNLOAD => self.is_on() && self.shows_records,
             _ => false,
         }
@@ -126,10 +166,11 @@ impl Console {
         checked.err().map(Response::from)
     }
 
-    /// The node serves clients, and can be one.
-    pub(super) fn connect(&self, client: OwnClient) {
+    /// The node's `shards` serve clients at `addresses`, and it can be a client itself.
+    pub(super) fn connect(&self, client: OwnClient, addresses: &[SocketAddr], shards: usize) {
+        self.changes.connect(&client, addresses, shards);
         self.health.connect(&client);
-        self.workers.get_or_init(|| Ok(Workers::new(client)));
+        self.workers.get_or_init(|| Ok(Workers::new(client, CONSOLE_WORKERS, CONSOLE_QUEUE)));
     }
 
     pub(super) fn registry(&self) -> Option<&Browser> {
@@ -205,6 +246,11 @@ impl Console {
         };
         let (name, page) = name_and_page(request);
         let json = match request.path() {
+            SESSION => Ok(self.changes.session(request, &admitted()?)),
+            PREVIEW | APPLY => {
+                let reading = (self.workers()?, self.shows_records);
+                return self.changes.respond(request, admitted()?, reading);
+            }
             SETTINGS => metadata::settings(&admitted()?, &name),
             SHARDS => admitted()?.require_cluster().map(|_| shards::of(view)),
             SUBSCRIPTIONS => metadata::subscriptions(&admitted()?, page),
@@ -241,31 +287,25 @@ impl Console {
                 let viewer = admitted()?;
                 return self.later(move |admin| transactions::open(admin, &viewer, page));
             }
-            OFFSETS | RECORDS | DOWNLOAD => return self.route_records(request, &admitted()?),
+            ACTIVITY => {
+                let step = activity::Step::new(admitted()?, request)?;
+                return self.later(move |admin| step.run(admin));
+            }
+            OFFSETS | RECORDS | DOWNLOAD => return self.route_records(request, admitted()?),
             _ => Err(Refusal::not_found("Try /, /metrics, /livez or /readyz.")),
         };
         Ok(as_response(json).into())
     }
 
-    fn route_records(&self, request: &Request<'_>, viewer: &Viewer) -> Result<Reply> {
+    fn route_records(&self, request: &Request<'_>, viewer: Viewer) -> Result<Reply> {
         if !self.shows_records {
             return Err(Refusal::forbidden(
                 "This node does not show records. To change that, set \
                  millrace.console.records.enable=true.",
             ));
         }
-        // This node reads from the others as a node, so their ACLs would not apply to the user.
-        let image = viewer.image();
-        if image.is_replicated()
-            && image.config().security.authorizer.is_none()
-            && image.acls().count() > 0
-        {
-            return Err(Refusal::forbidden(
-                "The cluster has ACLs that this node does not enforce, so it shows no records. \
-                 Set authorizer.class.name on it.",
-            ));
-        }
-        let source = records::Source::new(viewer, request)?;
+        viewer.require_own_acls()?;
+        let source = records::Source::new(&viewer, request)?;
         match request.path() {
             OFFSETS => {
                 let lookup = records::Lookup::new(source, request)?;
@@ -273,12 +313,14 @@ impl Console {
             }
             DOWNLOAD => {
                 let scan = records::Scan::of_one_record(source, request)?;
-                self.respond_later(move |admin| scan.download(admin).map(Response::attachment))
+                self.respond_later(move |admin| {
+                    scan.download(admin, &viewer).map(Response::attachment)
+                })
             }
             _ => {
                 let decoder = self.registry.get().map(|it| it.decoder(viewer.caller()));
                 let scan = records::Scan::new(source, request, decoder)?;
-                self.later(move |admin| scan.run(admin))
+                self.later(move |admin| scan.run(admin, &viewer))
             }
         }
     }
