@@ -4,7 +4,10 @@
 
 #![deny(clippy::print_stderr, reason = "ends the process where nobody reads: `notice!`")]
 
+#[doc(hidden)]
+pub mod activity;
 mod admin;
+mod audit;
 pub mod broker;
 #[doc(hidden)]
 pub mod bucket;
@@ -15,6 +18,10 @@ pub mod conn;
 mod counting;
 #[doc(hidden)]
 pub mod handler;
+#[doc(hidden)]
+pub mod health;
+#[doc(hidden)]
+pub mod layout;
 #[doc(hidden)]
 pub mod limits;
 #[doc(hidden)]

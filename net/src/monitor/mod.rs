@@ -51,7 +51,8 @@ use self::{
 };
 use crate::{
     admin::{Reply, Request, Response, Site, Status},
-    recorder::ShardFeed,
+    audit::AuditLog,
+    recorder::{LoadBoard, ShardFeed},
     registry::Browser,
     security::{
         NodeSecurity,
@@ -71,6 +72,7 @@ pub(crate) struct Monitor {
     quorum: OnceLock<SharedStatus>,
     offline: OnceLock<OfflinePartitions>,
     lag: OnceLock<LagWatch>,
+    loads: OnceLock<LoadBoard>,
     collector: Mutex<Collector>,
     logins: Mutex<HttpLogins>,
     has_started: AtomicBool,
@@ -78,15 +80,16 @@ pub(crate) struct Monitor {
 }
 
 impl Monitor {
-    /// A node that is starting. `listener` is the address of its metrics listener.
+    /// A node that is starting. `listener` is the address of its metrics listener. Fails if the
+    /// settings would let the console make changes unsafely.
     pub(crate) fn new(
         config: Arc<BrokerConfig>,
         security: Arc<NodeSecurity>,
         disks: Vec<DiskHealth>,
         listener: Option<SocketAddr>,
-    ) -> Self {
-        Self {
-            console: Console::new(&config, listener),
+    ) -> Result<Self, String> {
+        Ok(Self {
+            console: Console::new(&config, &security, listener)?,
             collector: Mutex::new(Collector::new(config.metrics.topics_max)),
             metadata: Arc::new(MetadataWatch::new(security.metadata().clone())),
             config,
@@ -96,10 +99,11 @@ impl Monitor {
             quorum: OnceLock::new(),
             offline: OnceLock::new(),
             lag: OnceLock::new(),
+            loads: OnceLock::new(),
             logins: Mutex::new(HttpLogins::new(METRICS_LISTENER)),
             has_started: AtomicBool::new(false),
             is_stopping: AtomicBool::new(false),
-        }
+        })
     }
 
     /// Where the node's images are to be published.
@@ -128,7 +132,7 @@ impl Monitor {
         }
         let index = self.config.inter_broker_index();
         let client = match self.security.own_client(index) {
-            Ok(it) => OwnClient::new(&self.config, addresses[index], shards, it),
+            Ok(it) => OwnClient::new(&self.config, index, addresses[index], shards, it),
             Err(why) => {
                 millrace_engine::notice!("millrace: consumer lag is not measured: {why}");
                 self.console.set_unconnected(&why);
@@ -139,8 +143,13 @@ impl Monitor {
             let watch = LagWatch::start(&client, interval_ms, self.metadata())?;
             self.lag.get_or_init(|| watch);
         }
-        self.console.connect(client);
+        self.console.connect(client, addresses, shards);
         Ok(())
+    }
+
+    /// The consoles of all nodes get this node's recent traffic from `loads`.
+    pub(crate) fn share_traffic(&self, loads: LoadBoard) {
+        self.loads.get_or_init(|| loads);
     }
 
     /// The node serves the schema registry.
@@ -160,10 +169,11 @@ impl Monitor {
     }
 
     /// Without an authorizer, only private views need a login, and only if Kafka clients need one.
-    fn needs_login(&self, path: &str) -> bool {
+    fn needs_login(&self, request: &Request<'_>) -> bool {
+        let path = request.path();
         match self.config.security.authorizer {
-            Some(_) => !matches!(path, "/livez" | "/readyz"),
-            None => self.console.is_private(path) && self.security.authenticates_clients(),
+            Some(_) => !matches!(path, "/livez" | "/readyz") && !Console::is_file(path),
+            None => self.console.needs_login(request) && self.security.authenticates_clients(),
         }
     }
 
@@ -234,12 +244,13 @@ impl Site for Monitor {
         let (shared_image, mut collector) = (self.metadata.image(), lock(&self.collector));
         let image = shared_image.as_deref();
         let log_in = || self.log_in(image, request);
-        let user = match self.needs_login(request.path()).then(log_in).transpose() {
+        let user = match self.needs_login(request).then(log_in).transpose() {
             Ok(user) => user,
             Err(refusal) => return refusal.into(),
         };
         collector.receive(image);
-        let viewer = shared_image.clone().map(|it| Viewer::new(it, user, request.address()));
+        let viewer =
+            shared_image.clone().map(|it| Viewer::new(it, user, request.address(), self.audit()));
         match request.path() {
             "/livez" => check(self.why_not_live(&collector)).into(),
             "/readyz" => check(self.why_not_ready(image, &collector)).into(),
@@ -251,10 +262,21 @@ impl Site for Monitor {
         }
     }
 
+    fn takes_post(&self, path: &str) -> bool {
+        Console::takes_post(path)
+    }
+
     fn tick(&self) {
         let (image, mut collector) = (self.metadata.image(), lock(&self.collector));
         collector.receive(image.as_deref());
         collector.sample(wall_ms());
+        if let Some((loads, point)) = self.loads.get().zip(collector.points().back()) {
+            loads.report_traffic(point.rates.records_in, point.rates.bytes_in);
+        }
+    }
+
+    fn audit(&self) -> AuditLog {
+        self.security.audit().clone()
     }
 }
 

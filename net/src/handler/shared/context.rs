@@ -12,7 +12,7 @@ use std::{
 use millrace_engine::{
     cluster::SharedStatus,
     config::BrokerConfig,
-    io::{Clock, runtime::RealEnv},
+    io::{Clock, race, runtime::RealEnv},
     meta::{Image, MetaHandle},
     shard::{DownloadBudget, OrderedCall, Shard, semaphore::Semaphore},
 };
@@ -26,6 +26,7 @@ use super::{
     nodes::Nodes,
     producer_ids::ProducerIds,
     quota_charge::Throttle,
+    recent_commits::RecentCommits,
     request_order::RequestOrder,
     response_budgets::{ReadSpeed, ResponseBudgets},
     retried_batches::RetriedBatches,
@@ -34,8 +35,10 @@ use super::{
     wide_responses::WideResponses,
 };
 use crate::{
+    audit::{Actor, AuditLog, Event},
+    limits::AUDIT_COMMIT_WAIT,
     recorder::{LoadBoard, Recorder, Refusal},
-    security::{ListenerSecurity, Login, audit, sasl::DELETED_USER},
+    security::{ListenerSecurity, Login, sasl::DELETED_USER},
     session::{
         Sessions,
         share::ShareSessions,
@@ -141,6 +144,8 @@ pub(crate) struct Peer {
     pub(in crate::handler) retried_batches: Rc<RetriedBatches>,
     /// Its refused batches that no partition knows of; clones share them.
     pub(in crate::handler) unrouted_batches: Rc<UnroutedBatches>,
+    /// Its commits from outside a group, for the audit log; clones share them.
+    pub(in crate::handler) recent_commits: Rc<RecentCommits>,
     /// Its share sessions, which end with the last clone.
     pub(crate) share_sessions: Rc<ShareSessions>,
     /// Its watches on partitions, which also end with the last clone.
@@ -165,6 +170,7 @@ impl Peer {
             has_deleted_topics: Rc::default(),
             retried_batches: Rc::default(),
             unrouted_batches: Rc::default(),
+            recent_commits: Rc::default(),
             share_sessions: Rc::default(),
             watches: Rc::default(),
             order: Rc::default(),
@@ -206,7 +212,29 @@ impl Peer {
 
     /// Writes a failed login to the audit log.
     pub(crate) fn audit_failure(&self, user: Option<&str>, reason: &str) {
-        audit::failed_login(self.login.listener().name(), self.address, user, reason);
+        self.audit().failed_login(self.login.listener().name(), self.address, user, reason);
+    }
+
+    /// Writes its complete login to the audit log.
+    pub(crate) fn audit_login(&self) {
+        if let Some(protocol) = self.login.protocol() {
+            self.audit().logged_in(&self.actor(), protocol);
+        }
+    }
+
+    /// The node's audit log.
+    pub(crate) fn audit(&self) -> &AuditLog {
+        self.login.listener().audit()
+    }
+
+    /// Who it is in an audit event. Only a request has a client ID.
+    pub(crate) fn actor(&self) -> Actor<'_> {
+        let (browser, action) = self.login.forwarded().unzip();
+        Actor {
+            browser,
+            action,
+            ..Actor::new(self.user(), self.address, self.login.listener().name())
+        }
     }
 
     /// Where it is, as Kafka's tools show it: a slash, and the address as Java writes it.
@@ -237,6 +265,11 @@ impl Broker {
     pub(crate) fn report_invalid(&self, peer: &Peer, request: &InvalidRequest) {
         let now_ns = self.shard.env().monotonic_ns();
         self.recorder.refused_because(Refusal::InvalidRequest, peer.address, now_ns, request);
+    }
+
+    /// Records a change, and waits a short time for the event's commit. See [`AuditLog::record`].
+    pub(in crate::handler) async fn record(&self, peer: &Peer, event: &Event<'_>) {
+        race(peer.audit().record(event), self.shard.env().sleep(AUDIT_COMMIT_WAIT)).await;
     }
 
     /// The metadata in force.

@@ -7,10 +7,7 @@ use millrace_engine::{
 };
 
 use super::Peer;
-use crate::{
-    security::audit,
-    wire::{ApiKey, ErrorCode},
-};
+use crate::wire::{ApiKey, ErrorCode};
 
 /// What a client must be allowed to send a request of one API.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -37,7 +34,8 @@ pub(in crate::handler) struct Guard<'a> {
 
 impl<'a> Guard<'a> {
     pub(in crate::handler) fn new(image: &'a Image, peer: &'a Peer, key: ApiKey) -> Self {
-        Self { access: image.access(peer.user(), peer.address), peer, key }
+        let origin = peer.login.forwarded().map(|(address, _)| address);
+        Self { access: image.access(peer.user(), peer.address).forwarded_for(origin), peer, key }
     }
 
     /// Whether there is an authorizer, and the client is no super user.
@@ -47,8 +45,11 @@ impl<'a> Guard<'a> {
 
     /// The client, if it is restricted.
     pub(in crate::handler) fn identity(&self) -> Option<Box<Identity>> {
-        let identity =
-            || Identity { user: self.peer.user().to_owned(), address: self.peer.address };
+        let identity = || Identity {
+            user: self.peer.user().to_owned(),
+            address: self.peer.address,
+            origin: self.peer.login.forwarded().map(|(address, _)| address),
+        };
         self.is_restricted().then(identity).map(Box::new)
     }
 
@@ -76,7 +77,7 @@ impl<'a> Guard<'a> {
         if self.allows(operation, resource) {
             return Ok(());
         }
-        audit::denied(self.peer.user(), self.peer.address, self.key, operation.name(), &resource);
+        self.peer.audit().denied(&self.peer.actor(), self.key, operation.name(), &resource);
         Err(match resource.kind {
             ResourceType::Topic => ErrorCode::TopicAuthorizationFailed,
             ResourceType::Group => ErrorCode::GroupAuthorizationFailed,

@@ -1,20 +1,24 @@
 // Chooses the view that the URL names, and polls this node for it.
 /* global document, window */
 
+import { drawActivity, loadActivity, openActivity } from "./activity.js";
 import { address, href, remember } from "./address.js";
 import { Refusal, load } from "./api.js";
 import { visible } from "./contents.js";
 import { drawAcls, drawGroup, drawReassignments } from "./details.js";
 import { drawSettings, drawSubscriptions, drawTransactions } from "./details.js";
 import { byId, html, note, show, span } from "./dom.js";
+import { drawSilence } from "./health.js";
 import { drawGroups, drawPartitions, drawTopics } from "./lists.js";
-import { drawOverview } from "./overview.js";
+import { drawOverview, loadOverview } from "./overview.js";
 import { pageOf, turnBy, turnTo } from "./parts.js";
 import { closeRecords, openRecords } from "./records.js";
 import { drawSchema, drawSubjects } from "./schemas.js";
 import { drawShards } from "./shards.js";
 
 const POLL_MS = 1000;
+/** The title of a hidden tab still states the health. */
+const TITLE_POLL_MS = 10000;
 const TOPIC_VIEWS = {
   partitions: "Partitions",
   groups: "Groups",
@@ -55,6 +59,7 @@ const VIEWS = {
   schema: [(name) => load("schema", { name, version: route().version }), drawSchema],
   reassignments: [() => loadPage("reassignments"), drawReassignments],
   acls: [() => loadFiltered("acls"), drawAcls],
+  activity: [loadActivity, drawActivity],
   subscriptions: [() => loadPage("subscriptions"), drawSubscriptions],
 };
 
@@ -74,10 +79,11 @@ function route() {
 
 /**
  * Returns a function that loads and draws now, and again every second while the page is visible.
+ * It repeats after `hiddenMs` in a hidden page, if that is given.
  * @type {(fetchIt: () => Promise<any>, draw: (loaded: any) => void,
- *   fail: (error: Error) => void) => () => Promise<void>}
+ *   fail: (error: Error) => void, hiddenMs?: number) => () => Promise<void>}
  */
-function poller(fetchIt, draw, fail) {
+function poller(fetchIt, draw, fail, hiddenMs) {
   let round = 0;
   let timer;
   return async function refresh() {
@@ -86,25 +92,23 @@ function poller(fetchIt, draw, fail) {
     const next = await fetchIt().then((it) => () => draw(it), (error) => () => fail(error));
     // A newer refresh has begun meanwhile.
     if (own !== round) return;
-    if (!document.hidden) timer = setTimeout(refresh, POLL_MS);
+    const pauseMs = document.hidden ? hiddenMs : POLL_MS;
+    if (pauseMs) timer = setTimeout(refresh, pauseMs);
     next();
   };
 }
 
 const refreshHeader = poller(
-  async () => {
-    const overview = await load("overview");
-    return [overview, overview.cluster ? await load("traffic") : null];
-  },
-  ([overview, traffic]) => {
+  loadOverview,
+  (loaded) => {
     document.body.classList.remove("stale");
-    drawOverview(overview, traffic);
+    drawOverview(...loaded);
   },
   (error) => {
     document.body.classList.add("stale");
-    show("headline", "This node does not respond");
-    note("warning", `The figures below are old. The console keeps trying (${error.message}).`);
+    drawSilence(error);
   },
+  TITLE_POLL_MS,
 );
 
 // It has a poller of its own, because it may wait for a node that is down.
@@ -146,13 +150,14 @@ function navigate() {
     show(id);
     show(`${id}-pages`);
   }
-  ["settings", "group-claim", "schema"].forEach((id) => show(id));
+  ["settings", "group-claim", "group-changes", "schema"].forEach((id) => show(id));
   note("group-stall", null);
   document.body.classList.remove("refused");
   note("refusal", null);
   drawSubject(view, name);
   if (view === "records") openRecords(name);
   else closeRecords();
+  openActivity();
   window.scrollTo(0, 0);
   refreshView();
 }
