@@ -30,6 +30,7 @@ mod quorum;
 mod quotas;
 mod reassignments;
 mod records;
+mod reset;
 mod topics;
 mod transactions;
 mod users;
@@ -80,6 +81,7 @@ pub use quotas::{ClientQuotas, QuotaEntity, QuotaKind, QuotaName};
 pub use reassignments::{Reassignment, Reassignments};
 pub use records::{End, ListedOffset, ListedOffsets, OffsetSpec, PartitionOffsets};
 pub(super) use records::{list_offset, offsets_at_leaders};
+pub use reset::{ResetPlan, ResetTarget};
 pub use topics::{NewTopic, TopicCreated};
 pub use transactions::{
     PartitionProducers, ProducerState, TransactionDescription, TransactionFilter,
@@ -138,6 +140,12 @@ impl Admin {
     /// for more than a second.
     pub fn on_long_retry(&mut self, told: fn(&ClientError)) {
         self.links.on_long_retry(told);
+    }
+
+    /// From now on, a call fails at the first error that [leaves its effect in
+    /// doubt](ClientError::is_in_doubt).
+    pub fn never_repeat_requests(&mut self) {
+        self.links.repeats_requests = false;
     }
 
     /// Fetches metadata for `topics`, or for all topics with `None`.

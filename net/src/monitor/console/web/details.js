@@ -5,6 +5,7 @@ import { visible } from "./contents.js";
 import { html, note, show, span } from "./dom.js";
 import { bar, chip, colour, link, name, pager, recordLink, some, table } from "./parts.js";
 import { withUncommitted } from "./parts.js";
+import { resetButton, skipButton } from "./reset.js";
 import { NONE, age, bytes, count, plural } from "./units.js";
 
 /** @typedef {import("./parts.js").Page} Page */
@@ -49,6 +50,7 @@ export function drawGroup(group) {
     ` ${missing} for ${plural(uncommitted, "assigned partition")}, whose lag is` +
     ` ${most > 0 ? "up to " : ""}${plural(most, "record")}.`;
   show("group-claim", kind, facts, behind, gaps, uncommitted > 0 ? unknown : null);
+  show("group-changes", resetButton(group.id));
   const stalled = partitions.rows.filter((it) => it.stall !== null);
   const stall = (it) => `Delivery is stalled in ${it.topic}-${it.partition}: ${it.stall}.`;
   note("group-stall", stalled.map(stall).join("\n"));
@@ -81,7 +83,7 @@ export function drawGroup(group) {
     [isShare ? "Start offset" : "Committed offset", (it) => count(it.committed)],
     ["End offset", (it) => count(it.end)],
     ...lagColumns(partitions.rows),
-    ["Next record", nextRecord, "left"],
+    ["Next record", (it) => [nextRecord(it), " ", skipButton(group.id, it)], "left"],
   ], partitions.rows);
   pager("offsets", partitions, partitions.total === 0 ? "No offsets and no assignment." : "");
 }
