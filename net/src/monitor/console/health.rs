@@ -69,16 +69,21 @@ pub(super) struct Findings {
     problems: Vec<Value>,
     notes: Vec<String>,
     consoles: Vec<Value>,
-    /// The kind of each partition's first problem that the metadata does not show.
-    kinds: HashMap<Arc<str>, BTreeMap<i32, &'static str>>,
+    /// The rank and kind of each partition's first problem that the metadata does not show.
+    kinds: HashMap<Arc<str>, BTreeMap<i32, (usize, &'static str)>>,
 }
 
 impl Findings {
     fn new(survey: Option<&Survey>, diagnosis: &Diagnosis) -> Self {
         let mut kinds = HashMap::<_, BTreeMap<_, _>>::new();
-        for problem in diagnosis.problems().iter().filter(|it| !IN_METADATA.contains(&it.kind)) {
+        let hidden = diagnosis.problems().iter().filter(|it| !IN_METADATA.contains(&it.kind));
+        for (rank, problem) in hidden.enumerate() {
             for (topic, index) in &problem.partitions {
-                kinds.entry(topic.clone()).or_default().entry(*index).or_insert(problem.kind);
+                kinds
+                    .entry(topic.clone())
+                    .or_default()
+                    .entry(*index)
+                    .or_insert((rank, problem.kind));
             }
         }
         let consoles = survey.iter().flat_map(|it| it.brokers.keys().map(|id| console(it, *id)));
@@ -91,14 +96,11 @@ impl Findings {
         }
     }
 
-    /// The kind of the first problem in a topic or in one partition, and the partitions with it.
+    /// The kind of the worst problem in a topic or in one partition, and the partitions with it.
     pub(super) fn of(&self, topic: &str, index: Option<i32>) -> Option<(&'static str, usize)> {
-        let kinds = self.kinds.get(topic)?;
-        let Some(index) = index else {
-            let first = kinds.values().next()?;
-            return Some((*first, kinds.values().filter(|it| *it == first).count()));
-        };
-        kinds.get(&index).map(|kind| (*kind, 1))
+        let found = self.kinds.get(topic)?.range(index.map_or(0..=i32::MAX, |it| it..=it));
+        let worst = found.clone().map(|(_, it)| it).min()?;
+        Some((worst.1, found.filter(|(_, it)| *it == worst).count()))
     }
 }
 

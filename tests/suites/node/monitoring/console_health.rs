@@ -74,7 +74,7 @@ fn the_console_and_the_command_agree_without_a_quorum() {
     assert_eq!(listeners[0].ask("overview")["isLastKnown"], true);
     wait_for_agreement(&mut cluster, &listeners[0], "no_controller");
     let topic = &listeners[0].ask("topics?name=orders")["rows"][0];
-    assert!(topic["finding"][0].as_str().expect("a kind").ends_with("_unresponsive"), "{topic}");
+    assert_eq!(topic["finding"][0], "partitions_leader_unresponsive", "the worst one: {topic}");
 }
 
 #[test]

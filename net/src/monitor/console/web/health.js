@@ -19,6 +19,12 @@ import { age, count, plural } from "./units.js";
 /** The problems whose nodes are down. */
 const DOWN = ["no_controller", "voter_unreachable", "broker_offline", "broker_unresponsive"];
 
+/** The problems of partitions whose kind does not read well. */
+const LABELS = {
+  partitions_under_min_isr: "below min ISR",
+  partitions_under_replicated: "under-replicated",
+};
+
 /** Whether this node's metadata may have missed changes. */
 let isLastKnown = false;
 
@@ -29,7 +35,7 @@ let isLastKnown = false;
 const consoles = new Map();
 
 /** @type {(kind: string) => string} */
-const label = (kind) => kind.replace("partitions_", "").replaceAll("_", " ");
+const label = (kind) => LABELS[kind] ?? kind.replace("partitions_", "").replaceAll("_", " ");
 
 /** @type {(check: Check) => boolean} */
 const isHealthy = (check) => check.isCurrent && !check.failure && check.problems.length === 0;
@@ -131,6 +137,7 @@ export function drawHealth(overview, check) {
 export function drawSilence(error) {
   setHeadline(error.status ? "This node refuses the console" : "This node does not respond");
   note("warning", `The figures below are old. The console keeps trying (${error.message}).`);
+  note("last-known", null);
   const item = ({ node, url, onlyOn }) =>
     span("", html("a", { href: url + location.hash }, `Node ${node}`), onlyOn && ` (only on ${onlyOn})`);
   const items = [...consoles.values()].map(item);
