@@ -128,6 +128,7 @@ const NET: &[(&str, &[&str])] = &[
             "audit",
             "client",
             "health",
+            "layout",
             "recorder",
             "registry",
             "security",

@@ -22,7 +22,8 @@ impl Admin {
     pub fn delete_records_of(&mut self, offsets: &ByPartition<i64>) -> ByPartition<Result<i64>> {
         let (mut left, mut results) = (offsets.clone(), ByPartition::new());
         let longest_ms = self.broker_timeout_ms();
-        let mut wait_ms = longest_ms.min(FIRST_WAIT_MS);
+        let has_rounds = self.links.repeats_requests;
+        let mut wait_ms = if has_rounds { longest_ms.min(FIRST_WAIT_MS) } else { longest_ms };
         let called = self.call(|links, deadline| {
             results.extend(ask_leaders(links, &left, wait_ms, deadline)?);
             wait_ms = longest_ms.min(wait_ms.saturating_mul(2));

@@ -105,7 +105,7 @@ impl Admin {
     pub fn delete_topics(&mut self, names: &[&str]) -> Result<Vec<Result<()>>> {
         let mut results = Vec::with_capacity(names.len());
         for name in names {
-            match self.delete_topic(name) {
+            match self.delete_topic(name, None) {
                 Ok(result) => results.push(result),
                 Err(error) if results.is_empty() => return Err(error),
                 Err(error) => {
@@ -120,14 +120,22 @@ impl Admin {
         Ok(results)
     }
 
+    /// Deletes the topic `name` only if it has this ID. A broker before Kafka 2.8 goes by the name.
+    ///
+    /// # Errors
+    /// If no topic has the ID, or the broker refuses to delete it.
+    pub fn delete_topic_with_id(&mut self, name: &str, id: TopicId) -> Result<()> {
+        self.delete_topic(name, Some(id))?
+    }
+
     /// A retry names the topic's ID, because a client may have created the topic again.
-    fn delete_topic(&mut self, name: &str) -> Result<Result<()>> {
+    fn delete_topic(&mut self, name: &str, given: Option<TopicId>) -> Result<Result<()>> {
         let timeout_ms = self.broker_timeout_ms();
-        let known = self.before_change(name)?.ok().map(|it| it.topic_id);
+        let known = given.or(self.before_change(name)?.ok().map(|it| it.topic_id));
         let mut doubt = Doubt::default();
         let result = self.call(|links, deadline| {
             let version = links.version_at_any::<DeleteTopicsRequest>(deadline)?;
-            let id = known.filter(|id| doubt.exists() && *id != TopicId::NONE);
+            let id = known.filter(|id| (given.is_some() || doubt.exists()) && *id != TopicId::NONE);
             let request = deletion(name, id, version, timeout_ms);
             let deleted = links.call_any(&request, deadline).and_then(|response| {
                 let result = response.responses.first().ok_or_else(|| missing("the topic"))?;
@@ -152,13 +160,7 @@ impl Admin {
     /// # Errors
     /// If the topic is unknown or already has at least that many partitions.
     pub fn create_partitions(&mut self, topic: &str, count: i32) -> Result<()> {
-        let mut entry = CreatePartitionsTopic::default();
-        entry.name = StrBytes::from(topic);
-        entry.count = count;
-        entry.assignments = None;
-        let mut request = CreatePartitionsRequest::default();
-        request.timeout_ms = self.broker_timeout_ms();
-        request.topics = vec![entry];
+        let request = self.partitions_request(topic, count);
         let had_fewer = self.before_change(topic)?.is_ok_and(|it| partition_count(&it) < count);
         let mut doubt = Doubt::default();
         let result = self.call(|links, deadline| {
@@ -175,6 +177,31 @@ impl Admin {
             }
         });
         doubt.conclude(result)?
+    }
+
+    /// Asks whether [`Admin::create_partitions`] would succeed. Nothing is changed.
+    ///
+    /// # Errors
+    /// As [`Admin::create_partitions`].
+    pub fn validate_partitions(&mut self, topic: &str, count: i32) -> Result<()> {
+        let mut request = self.partitions_request(topic, count);
+        request.validate_only = true;
+        self.call(|links, deadline| {
+            let response = links.call_any(&request, deadline)?;
+            let result = response.results.first().ok_or_else(|| missing("the topic"))?;
+            settled(result.error_code, result.error_message.as_deref())
+        })?
+    }
+
+    fn partitions_request(&self, topic: &str, count: i32) -> CreatePartitionsRequest {
+        let mut entry = CreatePartitionsTopic::default();
+        entry.name = StrBytes::from(topic);
+        entry.count = count;
+        entry.assignments = None;
+        let mut request = CreatePartitionsRequest::default();
+        request.timeout_ms = self.broker_timeout_ms();
+        request.topics = vec![entry];
+        request
     }
 
     /// A topic before a change, by which a retry recognizes the work of an earlier attempt.

@@ -11,6 +11,7 @@ const FILES: &[(&str, &str)] = files![
     "index.html",
     "console.css",
     "icon.svg",
+    "access.js",
     "activity.js",
     "address.js",
     "api.js",
@@ -33,6 +34,7 @@ const FILES: &[(&str, &str)] = files![
     "send.js",
     "session.js",
     "shards.js",
+    "topic-changes.js",
     "units.js",
 ];
 

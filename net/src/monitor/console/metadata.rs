@@ -1,4 +1,7 @@
-//! Topic settings, ACLs, subscriptions and reassignments, from this node's copy of the metadata.
+//! Topic settings, ACLs, users, quotas, subscriptions and reassignments, from this node's copy of
+//! the metadata.
+
+use std::collections::BTreeMap;
 
 use millrace_engine::{
     acl::{Acl, Filter, Operation, Resource},
@@ -61,6 +64,30 @@ pub(super) fn acls(viewer: &Viewer, filter: &str, page: usize) -> Result<Value> 
     });
     table["hasAuthorizer"] = image.config().security.authorizer.is_some().into();
     Ok(table)
+}
+
+/// The SCRAM users whose name contains `filter`, with their mechanisms.
+pub(super) fn users(viewer: &Viewer, filter: &str, page: usize) -> Result<Value> {
+    let filter = contains(filter);
+    let all = viewer.require_cluster()?.image().scram_credentials();
+    let mut users = BTreeMap::<_, Vec<_>>::new();
+    for (user, mechanism, _) in all.filter(|it| filter(it.0)) {
+        users.entry(user).or_default().push(mechanism.name());
+    }
+    Ok(paged(&Vec::from_iter(users), page, |it| json!({ "name": it.0, "mechanisms": it.1 })))
+}
+
+/// The quotas of the entities that have a name which contains `filter`.
+pub(super) fn quotas(viewer: &Viewer, filter: &str, page: usize) -> Result<Value> {
+    viewer.require(Operation::DescribeConfigs, Resource::CLUSTER)?;
+    let filter = contains(filter);
+    let mut rows = Vec::from_iter(viewer.image().quotas().iter());
+    rows.retain(|(entity, _)| entity.parts().any(|it| filter(it.1.text().unwrap_or_default())));
+    Ok(paged(&rows, page, |(entity, values)| {
+        let entity: Value = entity.parts().map(|(kind, name)| (kind, name.text())).collect();
+        let values: Value = values.iter().map(|(key, value)| (key.name(), value)).collect();
+        json!({ "entity": entity, "values": values })
+    }))
 }
 
 /// The subscriptions to client metrics.

@@ -62,6 +62,7 @@ use crate::{
 const ACLS: &str = "/console/acls";
 const ACTIVITY: &str = "/console/activity";
 const GROUP: &str = "/console/group";
+const QUOTAS: &str = "/console/quotas";
 const SCHEMA: &str = "/console/schema";
 const SCHEMAS: &str = "/console/schemas";
 const SESSION: &str = "/console/session";
@@ -69,6 +70,7 @@ const SETTINGS: &str = "/console/settings";
 const SHARDS: &str = "/console/shards";
 const SUBSCRIPTIONS: &str = "/console/subscriptions";
 const TRANSACTIONS: &str = "/console/transactions";
+const USERS: &str = "/console/users";
 const OFFSETS: &str = "/console/offsets";
 const RECORDS: &str = "/console/records";
 const DOWNLOAD: &str = "/console/download";
@@ -139,7 +141,7 @@ impl Console {
             ACLS | GROUP | SCHEMA | SCHEMAS | SETTINGS | SHARDS | SUBSCRIPTIONS | TRANSACTIONS => {
                 self.is_on()
             }
-            ACTIVITY => self.is_on(),
+            ACTIVITY | QUOTAS | USERS => self.is_on(),
             OFFSETS | RECORDS | DOWNLOAD => self.is_on() && self.shows_records,
             _ => false,
         }
@@ -255,6 +257,8 @@ impl Console {
             SHARDS => admitted()?.require_cluster().map(|_| shards::of(view)),
             SUBSCRIPTIONS => metadata::subscriptions(&admitted()?, page),
             ACLS => metadata::acls(&admitted()?, &name, page),
+            USERS => metadata::users(&admitted()?, &name, page),
+            QUOTAS => metadata::quotas(&admitted()?, &name, page),
             SCHEMAS => schemas::subjects(self.registry.get(), &admitted()?, &name, page),
             SCHEMA => {
                 let version = request.parameter("version");

@@ -9,6 +9,8 @@ mod console_changes;
 mod console_details;
 mod console_groups;
 mod console_health;
+mod console_jobs;
+mod console_jobs_browser;
 mod console_records;
 mod console_search;
 mod console_sending;

@@ -1,6 +1,6 @@
 //! What a job is: it turns a form into a plan, and carries the plan out. The rest is the frame's.
 
-use millrace_engine::acl::{Operation, ResourceType};
+use millrace_engine::acl::{CLUSTER_NAME, Operation, ResourceType};
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
@@ -45,6 +45,14 @@ pub(super) struct Plan {
     pub(super) commands: Option<Vec<Command>>,
     /// The job and the form that restore the old values.
     pub(super) undo: Option<(&'static str, Value)>,
+}
+
+impl Plan {
+    /// A plan without items yet, which needs `operation` on the cluster.
+    pub(super) fn on_cluster(operation: Operation, title: impl Into<String>) -> Self {
+        let needs = vec![(operation, ResourceType::Cluster, CLUSTER_NAME.to_owned())];
+        Self { title: title.into(), needs, ..Self::default() }
+    }
 }
 
 /// A partition, a setting, an ACL or whatever else has a result of its own.

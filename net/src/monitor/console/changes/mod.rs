@@ -8,20 +8,29 @@
 //! | `frame` | previewing and applying any job |
 //! | `undo` | the forms that undo the change of an audit event |
 //! | `sender`, `letter` | parts of the jobs that send records |
-//! | the others | a job each, which [`JOBS`] names |
+//! | `usage` | what a topic holds and who uses it, for jobs that delete records |
+//! | the others | the jobs, which [`JOBS`] names |
 //!
 //! Invariant: a job never has the node's own login, so the brokers decide what it may do.
 
+mod acls;
 mod command;
+mod delete;
 mod frame;
 mod job;
+mod leaders;
 mod letter;
 mod mode;
+mod quotas;
 mod resend;
 mod reset;
+mod scram;
 mod send;
 mod sender;
+mod settings;
+mod topic;
 mod undo;
+mod usage;
 mod user;
 
 use std::{
@@ -63,6 +72,17 @@ const JOBS: &[(&str, Runner)] = &[
     ("reset-offsets", run::<reset::Reset>),
     ("send-record", run::<send::SendRecord>),
     ("resend", run::<resend::Resend>),
+    ("create-topic", run::<topic::CreateTopic>),
+    ("topic-settings", run::<settings::Settings>),
+    ("add-partitions", run::<topic::AddPartitions>),
+    ("delete-records", run::<delete::DeleteRecords>),
+    ("delete-topic", run::<delete::DeleteTopic>),
+    ("delete-group", run::<delete::DeleteGroup>),
+    ("elect-leaders", run::<leaders::ElectLeaders>),
+    ("cancel-reassignments", run::<leaders::CancelReassignments>),
+    ("quotas", run::<quotas::Quotas>),
+    ("acls", run::<acls::ChangeAcls>),
+    ("scram-user", run::<scram::ScramUser>),
 ];
 
 /// The console's means to change things.

@@ -2,7 +2,7 @@
 //! for who will read a record.
 
 use std::{
-    collections::HashMap,
+    collections::{BTreeMap, HashMap},
     thread,
     time::{Duration, Instant},
 };
@@ -16,7 +16,7 @@ use super::{super::tally::Tally, User};
 use crate::{
     audit::{Activity, Outcome},
     client::{
-        admin::{Admin, GroupKind},
+        admin::{Admin, GroupKind, SurveyedGroup},
         cluster::TopicInfo,
         error::{ClientError, Kind, Result},
         partitioner::Strategy,
@@ -113,17 +113,7 @@ pub(super) fn partition_for(
 
 /// For each of `topics`, a sentence that names the groups that have offsets in it.
 pub(super) fn readers(admin: &mut Admin, topics: &[&str]) -> Vec<String> {
-    let mut survey = || -> Result<_> {
-        let mut groups = admin.survey_groups(false)?;
-        for listed in admin.list_groups()?.into_iter().filter(|it| it.kind() == GroupKind::Share) {
-            // The user may be allowed to list a group, but not to describe it.
-            if let Ok(group) = admin.survey_group(&listed.group_id, GroupKind::Share, false) {
-                groups.insert(listed.group_id, group);
-            }
-        }
-        Ok(groups)
-    };
-    let groups = survey();
+    let groups = all_groups(admin);
     let sentence = |topic: &&str| {
         let Ok(groups) = &groups else { return "Its groups cannot be listed now.".to_owned() };
         let reading = groups.iter().filter(|it| it.1.offsets.keys().any(|key| *key.0 == **topic));
@@ -135,4 +125,16 @@ pub(super) fn readers(admin: &mut Admin, topics: &[&str]) -> Vec<String> {
         }
     };
     topics.iter().map(sentence).collect()
+}
+
+/// The offsets of the groups of every kind that the user may describe.
+pub(super) fn all_groups(admin: &mut Admin) -> Result<BTreeMap<String, SurveyedGroup>> {
+    let mut groups = admin.survey_groups(false)?;
+    for listed in admin.list_groups()?.into_iter().filter(|it| it.kind() == GroupKind::Share) {
+        // The user may be allowed to list a group, but not to describe it.
+        if let Ok(group) = admin.survey_group(&listed.group_id, GroupKind::Share, false) {
+            groups.insert(listed.group_id, group);
+        }
+    }
+    Ok(groups)
 }

@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 
 use millrace_engine::{meta::Image, types::uuid_text};
-use serde_json::{Value, json};
+use serde_json::{Map, Value, json};
 
 use crate::activity::{Entry, Resource};
 
@@ -23,6 +23,9 @@ pub(in crate::monitor::console) fn undos(
         _ if entry.part().is_some() => return Vec::new(),
         "OffsetCommit" | "OffsetDelete" | "DeleteGroups" => offsets,
         "AlterShareGroupOffsets" | "DeleteShareGroupOffsets" => offsets,
+        "AlterConfigs" | "IncrementalAlterConfigs" => settings,
+        "AlterClientQuotas" => quotas,
+        "CreateAcls" | "DeleteAcls" => acls,
         _ => return Vec::new(),
     };
     let mut changed = BTreeMap::<_, Vec<_>>::new();
@@ -59,4 +62,39 @@ fn offsets(resources: &[Resource<'_>]) -> Option<Undo> {
     }
     let form = json!({ "group": group, "share": share, "to": "offsets", "offsets": offsets });
     (offsets != json!({})).then_some(("reset-offsets", form))
+}
+
+/// The old value of each setting or quota that has changed, unless one of them is hidden.
+fn old_values(resources: &[Resource<'_>]) -> Option<Map<String, Value>> {
+    let mut all = Map::new();
+    for Resource { data, .. } in resources.iter().rev() {
+        let old = data["old"].as_object()?.iter();
+        let changed = old.filter(|(name, it)| it.is_object() || data["new"][name.as_str()] != **it);
+        all.extend(changed.map(|(name, it)| (name.clone(), it.clone())));
+    }
+    (!all.values().any(Value::is_object)).then_some(all)
+}
+
+fn settings(resources: &[Resource<'_>]) -> Option<Undo> {
+    let topic = resources.first().filter(|it| it.kind == "Topic")?.name;
+    Some(("topic-settings", json!({ "topic": topic, "settings": old_values(resources)? })))
+}
+
+fn quotas(resources: &[Resource<'_>]) -> Option<Undo> {
+    let entity = &resources[0].data["entity"];
+    // A client that is named `<default>` has the same name in an event as the default.
+    let is_one = resources.iter().all(|it| it.data["entity"] == *entity);
+    is_one.then_some(("quotas", json!({ "entity": entity, "quotas": old_values(resources)? })))
+}
+
+fn acls(resources: &[Resource<'_>]) -> Option<Undo> {
+    let remove = resources[0].data["new"].is_object();
+    let acl = |it: &Resource<'_>| {
+        let mut acl = it.data[if remove { "new" } else { "old" }].as_object()?.clone();
+        acl.insert("name".to_owned(), it.name.into());
+        // Without old values, the ACL may have existed before.
+        it.data.get("old").map(|_| acl)
+    };
+    let acls = Vec::from_iter(resources.iter().filter_map(acl));
+    (!acls.is_empty()).then(|| ("acls", json!({ "remove": remove, "acls": acls })))
 }

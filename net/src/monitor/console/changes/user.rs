@@ -6,7 +6,7 @@ use uuid::Uuid;
 use super::super::Viewer;
 use crate::{
     client::{
-        admin::Admin,
+        admin::{Admin, ScramMechanism},
         cluster::TopicInfo,
         error::{ClientError, Result},
         links::Links,
@@ -59,6 +59,11 @@ impl User {
     /// New connections with the same login, for a client other than [`User::admin`].
     pub(super) fn links(&self) -> Links {
         links(&self.way, &self.viewer, self.action)
+    }
+
+    /// Whether the job's connections use that mechanism.
+    pub(super) fn logs_in_with(&self, mechanism: ScramMechanism) -> bool {
+        self.way.1.sasl().ok().flatten().is_some_and(|it| it.mechanism() == mechanism.name())
     }
 
     /// The topic with its ID and partitions. Fails if it is unknown or the user may not see it.

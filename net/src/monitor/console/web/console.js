@@ -1,6 +1,7 @@
 // Chooses the view that the URL names, and polls this node for it.
 /* global document, window */
 
+import { drawQuotas, drawUsers } from "./access.js";
 import { drawActivity, loadActivity, openActivity } from "./activity.js";
 import { address, href, remember } from "./address.js";
 import { Refusal, load } from "./api.js";
@@ -15,6 +16,7 @@ import { pageOf, turnBy, turnTo } from "./parts.js";
 import { closeRecords, openRecords } from "./records.js";
 import { drawSchema, drawSubjects } from "./schemas.js";
 import { drawShards } from "./shards.js";
+import { drawTopicButtons } from "./topic-changes.js";
 
 const POLL_MS = 1000;
 /** The title of a hidden tab still states the health. */
@@ -59,6 +61,8 @@ const VIEWS = {
   schema: [(name) => load("schema", { name, version: route().version }), drawSchema],
   reassignments: [() => loadPage("reassignments"), drawReassignments],
   acls: [() => loadFiltered("acls"), drawAcls],
+  users: [() => loadFiltered("users"), drawUsers],
+  quotas: [() => loadFiltered("quotas"), drawQuotas],
   activity: [loadActivity, drawActivity],
   subscriptions: [() => loadPage("subscriptions"), drawSubscriptions],
 };
@@ -136,6 +140,7 @@ function drawSubject(view, name) {
     return html("a", { href: href({ topic: name, view: id }), ...current }, label);
   };
   show("subject-tabs", isTopic ? Object.entries(TOPIC_VIEWS).map(tab) : null);
+  if (isTopic) drawTopicButtons(name);
   show("groups-title", isTopic ? "Its groups" : "Groups");
   const own = isTopic ? "topics" : (PARENTS[view] ?? view);
   for (const it of byId("tabs").children) it.ariaCurrent = it.dataset.tab === own ? "page" : null;

@@ -1,6 +1,8 @@
 // The views of a topic's settings, one group, open transactions, reassignments, ACLs and
 // subscriptions to client metrics.
 
+import { removeAclButton } from "./access.js";
+import { changeButton } from "./change.js";
 import { visible } from "./contents.js";
 import { html, note, show, span } from "./dom.js";
 import { bar, chip, colour, link, name, pager, recordLink, some, table } from "./parts.js";
@@ -50,7 +52,8 @@ export function drawGroup(group) {
     ` ${missing} for ${plural(uncommitted, "assigned partition")}, whose lag is` +
     ` ${most > 0 ? "up to " : ""}${plural(most, "record")}.`;
   show("group-claim", kind, facts, behind, gaps, uncommitted > 0 ? unknown : null);
-  show("group-changes", resetButton(group.id));
+  const deleteButton = changeButton("Delete the group", "delete-group", { group: group.id });
+  show("group-changes", resetButton(group.id), deleteButton);
   const stalled = partitions.rows.filter((it) => it.stall !== null);
   const stall = (it) => `Delivery is stalled in ${it.topic}-${it.partition}: ${it.stall}.`;
   note("group-stall", stalled.map(stall).join("\n"));
@@ -123,6 +126,7 @@ export function drawReassignments(reassignments) {
     ["From", (it) => it.from.map((node) => chip(node)), "left"],
     ["To", (it) => it.to.map((node) => chip(node)), "left"],
     ["Copied", copies, "left"],
+    ["", (it) => changeButton("Cancel", "cancel-reassignments", { only: [it.topic, it.partition] })],
   ], reassignments.rows);
   const text = reassignments.total === 0 ? "No partition is being reassigned." : "";
   pager("reassignments", reassignments, text);
@@ -138,6 +142,7 @@ export function drawAcls(acls) {
     ["Name", (it) => name(it.name), "left"],
     ["Pattern", (it) => it.pattern, "left"],
     ["Host", (it) => name(it.host), "left"],
+    ["", removeAclButton],
   ], acls.rows);
   const text = acls.total === 0 ? "No ACLs." : "";
   const off = "This node enforces no ACLs. To use them, set authorizer.class.name and restart it.";
