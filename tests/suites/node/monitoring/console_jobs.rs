@@ -29,7 +29,8 @@ fn run_commands(plan: &Value, bootstrap: &str) {
     let lines = plan["commands"].as_array().expect("commands");
     assert!(!lines.is_empty(), "{plan}");
     for line in lines {
-        let line = line.as_str().and_then(|it| it.rsplit_once(" --bootstrap-server")).expect("one").0;
+        let line =
+            line.as_str().and_then(|it| it.rsplit_once(" --bootstrap-server")).expect("one").0;
         let mut shell = Command::new("bash");
         let script = format!("millrace() {{ \"$0\" \"$@\" -b {bootstrap}; }}; {line}");
         shell.arg("-c").arg(script).arg(binary());
@@ -52,7 +53,8 @@ fn assert_stale_after_commands(page: &Page<'_>, job: &str, form: &Value, bootstr
 fn undo_event(listener: &Listener, login: &str, operation: &str) {
     let headers = Vec::from_iter((!login.is_empty()).then_some(("Authorization", login)));
     let event = eventually(operation, || {
-        let mut page: Value = serde_json::from_str(&listener.ask_with(&headers, "activity").1).ok()?;
+        let mut page: Value =
+            serde_json::from_str(&listener.ask_with(&headers, "activity").1).ok()?;
         let event = page["events"].get_mut(0)?.take();
         (event["operation"] == operation && event["client"] != "millrace-console").then_some(event)
     });
@@ -124,7 +126,7 @@ fn a_deletion_names_its_losses_needs_the_name_and_takes_only_what_was_previewed(
     let page = Page::new(&listener, "");
     commit(&mut admin, HOSTILE, "t", &[1]);
     commit(&mut admin, "done", "t", &[5]);
-    let values = || run(&broker, "consume t --from-beginning --until-end", "");
+    let values = || run(&broker, "consume t --from-beginning --exit-at-end", "");
     let form = |before: Value| json!({ "topic": "t", "before": before });
     let (plan, _) = page.preview("delete-records", &form(json!({ "offset": 3 })));
     assert_says(&plan, &["Deletes up to 3 records.", "loses up to 2 unread", "got 5 records"]);
@@ -191,7 +193,10 @@ fn preferred_leaders_are_elected_and_a_reassignment_is_cancelled() {
     let bootstrap = secured.cluster.brokers()[0].to_string();
     misplace_leader(&mut secured);
     let (plan, _) = secured.page("admin").preview("elect-leaders", &json!({}));
-    assert_eq!(plan["items"], json!([{ "name": "moved-0", "old": "node 1", "new": "node 2", "note": "" }]));
+    assert_eq!(
+        plan["items"],
+        json!([{ "name": "moved-0", "old": "node 1", "new": "node 2", "note": "" }])
+    );
     secured.page("admin").change("elect-leaders", &json!({}));
     secured.cluster.wait_for("moved", "2 leads", |it| it.leader == 2);
     secured.cluster.reassign("moved", 0, Some(&[1, 2]));
@@ -267,12 +272,15 @@ fn quotas_and_acls_are_changed_and_undone_and_a_password_is_never_returned() {
     let own = json!({ "user": "ops", "password": "swordfish" });
     let (plan, _) = secured.page("ops").preview(job, &own);
     let report = secured.page("ops").change(job, &own);
-    let number = page.post("preview", &json!({ "job": job, "form": { "user": "a", "password": 4711 } }));
+    let number =
+        page.post("preview", &json!({ "job": job, "form": { "user": "a", "password": 4711 } }));
     let event = secured.listeners[1].ask_with(&[("Authorization", &login)], "activity").1;
     let all = format!("{plan} {report} {number:?} {event}");
     assert!(!all.contains("swordfish") && number == (400, "Enter a password.".into()), "{all}");
     let changed = [("Authorization", &*basic("ops", "swordfish"))];
-    eventually("it logs in", || (secured.listeners[1].ask_with(&changed, "users").0 == 200).then_some(()));
+    eventually("it logs in", || {
+        (secured.listeners[1].ask_with(&changed, "users").0 == 200).then_some(())
+    });
     let delete = json!({ "user": "ops", "delete": true });
     assert_stale_after_commands(&page, job, &delete, &bootstrap);
     page.change(job, &own);

@@ -1,8 +1,6 @@
 //! The console's jobs for topics, groups, leaders and access, in a browser on a secured cluster.
 
-use millrace_tests::{
-    cluster::eventually, cluster_admin::partitions_at, command,
-};
+use millrace_tests::{cluster::eventually, cluster_admin::partitions_at, command};
 use serde_json::json;
 
 use super::{
@@ -75,7 +73,12 @@ fn a_browser_creates_changes_and_deletes_a_topic_its_records_and_a_group() {
     let browser = secured.browser("admin", "#view=topics");
     open(&secured, &browser, "#view=topics", "create-topic");
     let settings = "segment.ms=5000000\n retention.bytes = 9000000\n";
-    browser.preview(&[("topic", "t"), ("partitions", "1"), ("replicas", "3"), ("settings", settings)]);
+    browser.preview(&[
+        ("topic", "t"),
+        ("partitions", "1"),
+        ("replicas", "3"),
+        ("settings", settings),
+    ]);
     browser.apply();
     browser.click("#change-close");
     secured.cluster.wait_for_isr("t", &[1, 2, 3]);

@@ -59,7 +59,8 @@ impl Job for ChangeAcls {
 
     fn commands(&self) -> Vec<Command> {
         let command = |acl: Acl| {
-            let command = Command::new(if self.remove { "acls remove --force" } else { "acls add" });
+            let command =
+                Command::new(if self.remove { "acls remove --force" } else { "acls add" });
             let side = acl.entry.permission.name().to_ascii_lowercase();
             let command = match acl.kind {
                 ResourceType::Topic => command.option("topic", &acl.name),
@@ -149,7 +150,8 @@ fn can_match(Acl { kind, entry, .. }: &Acl) -> bool {
 fn side_effects(user: &User, acl: &Acl, [old, new]: [&Acls; 2]) -> Vec<String> {
     let viewer = &user.viewer;
     let config = viewer.image().config().security.authorizer.as_ref();
-    let name = format!("{}{}", acl.name, if acl.pattern == PatternType::Prefixed { "*" } else { "" });
+    let name =
+        format!("{}{}", acl.name, if acl.pattern == PatternType::Prefixed { "*" } else { "" });
     let resource = acl.kind.named(&name);
     let others = "Users without an ACL of their own";
     let effects = [
@@ -158,7 +160,8 @@ fn side_effects(user: &User, acl: &Acl, [old, new]: [&Acls; 2]) -> Vec<String> {
         ("You", viewer.user(), "lose", old, new),
     ];
     let sentence = |(subject, user, verb, with, without)| {
-        let allows = |acls, it| Access::new(acls, config, user, viewer.address()).allows(it, resource);
+        let allows =
+            |acls, it| Access::new(acls, config, user, viewer.address()).allows(it, resource);
         let differing = acl.kind.operations().iter();
         let differing = differing.filter(|it| allows(with, **it) && !allows(without, **it));
         let names = Vec::from_iter(differing.map(|it| it.name())).join(", ");

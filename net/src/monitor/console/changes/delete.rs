@@ -53,7 +53,11 @@ impl DeleteRecords {
     }
 
     /// The new start of each chosen partition, and a warning for each that is not as requested.
-    fn targets(&self, user: &mut User, topic: &TopicInfo) -> Result<(PartitionOffsets, Vec<String>)> {
+    fn targets(
+        &self,
+        user: &mut User,
+        topic: &TopicInfo,
+    ) -> Result<(PartitionOffsets, Vec<String>)> {
         let mut chosen = partitions_of(topic);
         chosen.retain(|key| self.partition.is_none_or(|it| it == key.1));
         if chosen.is_empty() {
@@ -82,7 +86,9 @@ impl Job for DeleteRecords {
             Before::Offset(offset) => vec![self.command(self.partition, offset)],
             // The command takes no time. A preview turns that into offsets.
             Before::Time(_) => Vec::new(),
-            Before::Offsets(each) => each.iter().map(|it| self.command(Some(*it.0), it.1)).collect(),
+            Before::Offsets(each) => {
+                each.iter().map(|it| self.command(Some(*it.0), it.1)).collect()
+            }
         }
     }
 
@@ -131,7 +137,8 @@ impl Job for DeleteRecords {
 /// A sentence about the topic's size.
 fn contents(user: &mut User, topic: &TopicInfo, usage: &Usage) -> String {
     let Some(records) = usage.records() else {
-        return "The topic's size is unknown, because a partition's leader does not respond.".into();
+        return "The topic's size is unknown, because a partition's leader does not respond."
+            .into();
     };
     let bytes = sizes(user, topic).map(|all| all.iter().sum::<u64>());
     let bytes = bytes.map(|it| format!(", and {it} bytes on its leaders' disks"));

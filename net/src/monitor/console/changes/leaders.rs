@@ -2,10 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use millrace_engine::{
-    acl::Operation,
-    types::NodeId,
-};
+use millrace_engine::{acl::Operation, types::NodeId};
 use serde::Deserialize;
 use serde_json::json;
 
@@ -53,7 +50,8 @@ impl Job for ElectLeaders {
                 if preferred == leader {
                     continue;
                 }
-                let is_drained = user.viewer.image().config().cluster.nodes.is_drained(NodeId(preferred));
+                let is_drained =
+                    user.viewer.image().config().cluster.nodes.is_drained(NodeId(preferred));
                 let is_in_sync = it.isr.iter().any(|id| node(user, *id) == preferred);
                 if leader >= 0 && is_in_sync && !is_drained {
                     let text = |id| Some(format!("node {id}"));
@@ -66,7 +64,8 @@ impl Job for ElectLeaders {
         }
         if !behind.is_empty() {
             let names = some_names(&Vec::from_iter(&behind));
-            plan.warnings.push(format!("The preferred replica is not in sync, or is drained, for {names}."));
+            plan.warnings
+                .push(format!("The preferred replica is not in sync, or is drained, for {names}."));
         }
         Ok((plan, chosen))
     }
@@ -96,13 +95,15 @@ impl Job for CancelReassignments {
         let command = Command::new("cluster reassign").flag("cancel").flag("preserve-throttles");
         let Some((topic, index)) = &self.only else { return vec![command] };
         // The file needs replicas, which a cancellation does not read.
-        let file = json!({ "partitions": [{ "topic": topic, "partition": index, "replicas": [0] }] });
+        let file =
+            json!({ "partitions": [{ "topic": topic, "partition": index, "replicas": [0] }] });
         vec![command.option("reassignment-json-file", "/dev/stdin").reading(&file.to_string())]
     }
 
     fn plan(&self, user: &mut User) -> Result<(Plan, Self::Work)> {
         let mut moving = user.admin.reassignments()?;
-        moving.retain(|key, _| self.only.as_ref().is_none_or(|it| *it.0 == *key.0 && it.1 == key.1));
+        moving
+            .retain(|key, _| self.only.as_ref().is_none_or(|it| *it.0 == *key.0 && it.1 == key.1));
         let mut plan = Plan::on_cluster(Operation::Alter, "Cancel reassignments");
         for (key, it) in &moving {
             let without = |others: &[i32]| {

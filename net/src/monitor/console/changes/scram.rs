@@ -76,7 +76,8 @@ impl Job for ScramUser {
             plan.warnings.push("Clients with the old password will be disconnected.".to_owned());
         }
         if is_own {
-            plan.warnings.push("You are signed in as this user, and will be signed out.".to_owned());
+            plan.warnings
+                .push("You are signed in as this user, and will be signed out.".to_owned());
         }
         Ok((plan, work))
     }

@@ -6,7 +6,10 @@ use millrace_engine::config::{Overrides, Scope, TopicConfig, ignored_change};
 use serde::Deserialize;
 use serde_json::json;
 
-use super::{Command, Item, Job, Plan, Report, User, usage::{Usage, sizes}};
+use super::{
+    Command, Item, Job, Plan, Report, User,
+    usage::{Usage, sizes},
+};
 use crate::{
     client::{
         admin::{AlterOp, ConfigSource, Resource},
