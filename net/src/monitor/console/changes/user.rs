@@ -6,7 +6,7 @@ use uuid::Uuid;
 use super::super::Viewer;
 use crate::{
     client::{
-        admin::{Admin, ScramMechanism},
+        admin::Admin,
         cluster::TopicInfo,
         error::{ClientError, Result},
         links::Links,
@@ -32,7 +32,6 @@ pub(super) struct User {
     pub(super) cursor: Option<Value>,
     /// Whether the console may read records for this user.
     pub(super) shows_records: bool,
-    way: Way,
 }
 
 impl User {
@@ -47,23 +46,13 @@ impl User {
             match Admin::connect_through(links(&way, &viewer, action)) {
                 Ok(admin) => {
                     let (cursor, shows_records) = (None, false);
-                    return Ok(Self { admin, viewer, action, cursor, shows_records, way });
+                    return Ok(Self { admin, viewer, action, cursor, shows_records });
                 }
                 Err(error) if error.is_authentication_failure() => failure = error,
                 Err(error) => return Err(error),
             }
         }
         Err(failure)
-    }
-
-    /// New connections with the same login, for a client other than [`User::admin`].
-    pub(super) fn links(&self) -> Links {
-        links(&self.way, &self.viewer, self.action)
-    }
-
-    /// Whether the job's connections use that mechanism.
-    pub(super) fn logs_in_with(&self, mechanism: ScramMechanism) -> bool {
-        self.way.1.sasl().ok().flatten().is_some_and(|it| it.mechanism() == mechanism.name())
     }
 
     /// The topic with its ID and partitions. Fails if it is unknown or the user may not see it.
