@@ -52,7 +52,7 @@ impl Job for ScramUser {
         let is_own = user.viewer.has_logged_in() && user.viewer.user() == self.user;
         if is_own {
             // The broker closes the connections that have logged in with a changed credential.
-            work.sort_by_key(|it| user.logs_in_with(it.0));
+            work.sort_by_key(|it| user.mechanism == Some(it.0.name()));
         }
         let verb = if self.delete { "Delete" } else { "Set the password of" };
         let mut plan = Plan::on_cluster(Operation::Alter, format!("{verb} the user {}", self.user));

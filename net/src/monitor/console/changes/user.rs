@@ -32,6 +32,8 @@ pub(super) struct User {
     pub(super) cursor: Option<Value>,
     /// Whether the console may read records for this user.
     pub(super) shows_records: bool,
+    /// The SASL mechanism of the login.
+    pub(super) mechanism: Option<&'static str>,
 }
 
 impl User {
@@ -46,7 +48,8 @@ impl User {
             match Admin::connect_through(links(&way, &viewer, action)) {
                 Ok(admin) => {
                     let (cursor, shows_records) = (None, false);
-                    return Ok(Self { admin, viewer, action, cursor, shows_records });
+                    let mechanism = way.1.sasl()?.map(|it| it.mechanism());
+                    return Ok(Self { admin, viewer, action, cursor, shows_records, mechanism });
                 }
                 Err(error) if error.is_authentication_failure() => failure = error,
                 Err(error) => return Err(error),
