@@ -48,7 +48,7 @@ impl User {
             match Admin::connect_through(links(&way, &viewer, action)) {
                 Ok(admin) => {
                     let (cursor, shows_records) = (None, false);
-                    let mechanism = way.1.sasl()?.map(|it| it.mechanism());
+                    let mechanism = way.1.sasl().ok().flatten().map(|it| it.mechanism());
                     return Ok(Self { admin, viewer, action, cursor, shows_records, mechanism });
                 }
                 Err(error) if error.is_authentication_failure() => failure = error,
