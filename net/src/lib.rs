@@ -4,7 +4,10 @@
 
 #![deny(clippy::print_stderr, reason = "ends the process where nobody reads: `notice!`")]
 
+#[doc(hidden)]
+pub mod activity;
 mod admin;
+mod audit;
 pub mod broker;
 #[doc(hidden)]
 pub mod bucket;

@@ -1,11 +1,12 @@
 //! Request handlers: they turn Kafka requests into shard and metadata calls, and build responses.
 //!
 //! `table` has one row per API, with its permission, memory cost and function. `authorize` applies
-//! the permission, `api` holds the functions, and `shared` the machinery that they share. Imports
-//! go in that order only. `controller` has the few APIs of the controller listener. A handler never
-//! panics on what a client sent.
+//! the permission, `audit` lists the changes, `api` holds the functions, and `shared` the machinery
+//! that they share. Imports go in that order only. `controller` has the few APIs of the controller
+//! listener. A handler never panics on what a client sent.
 
 mod api;
+mod audit;
 mod authorize;
 mod controller;
 mod row;
@@ -30,6 +31,7 @@ pub(crate) use self::{
     api::{sasl::step as sasl_step, scram_credentials::store_decoy_secrets},
     controller::{Controller, ControllerState},
     shared::{
+        audit_topic::AuditTopic,
         context::{Broker, Peer, Settings},
         decode_budget::DecodedRequests,
         disk_queues::DiskQueues,
@@ -79,7 +81,7 @@ pub(crate) async fn run(
     };
     let mut run = pin!(quota.measure(broker.shard.env(), run.as_mut()));
     match row.effect {
-        Effect::Changes => run.await,
+        Effect::Traffic | Effect::Administers => run.await,
         Effect::Reads => match race(run.as_mut(), closed.wait()).await {
             Some(answer) => answer,
             // At a stop, all who wait for other members are sent away, and are to hear of it.

@@ -15,7 +15,7 @@ use crate::{
     health::Surveyor,
 };
 
-/// The node's inter-broker listener, and its own login there.
+/// One of the node's client listeners, and its own login there.
 #[derive(Clone)]
 pub(super) struct OwnClient {
     advertised_host: String,
@@ -28,14 +28,15 @@ pub(super) struct OwnClient {
 }
 
 impl OwnClient {
-    /// A client of the inter-broker listener, whose first port is at `bound`.
+    /// A client of the listener with this index, whose first port is at `bound`.
     pub(super) fn new(
         config: &BrokerConfig,
+        index: usize,
         bound: SocketAddr,
         shards: usize,
         security: ClientSecurity,
     ) -> Self {
-        let listener = &config.listeners[config.inter_broker_index()];
+        let listener = &config.listeners[index];
         let port = Some(listener.advertised_port).filter(|it| *it != 0);
         Self {
             advertised_host: listener.advertised_host.clone(),
@@ -49,11 +50,20 @@ impl OwnClient {
 
     /// The connections of a client that gives up each call after `timeout_ms`. This may block.
     pub(super) fn links(&self, client_id: &str, timeout_ms: u64) -> Links {
-        let mut config = self.config(client_id);
+        self.links_with(self.config(client_id), &self.security, timeout_ms)
+    }
+
+    /// The same with another's login.
+    pub(super) fn links_with(
+        &self,
+        mut config: ClientConfig,
+        security: &ClientSecurity,
+        timeout_ms: u64,
+    ) -> Links {
         config.request_timeout_ms = timeout_ms;
         config.connection_setup_timeout_ms = timeout_ms;
         config.default_api_timeout_ms = timeout_ms;
-        Links::secured(config, &self.security).with_routes(self.routes())
+        Links::secured(config, security).with_routes(self.routes())
     }
 
     /// As [`OwnClient::links`], for the checks of the cluster's health.
@@ -62,7 +72,7 @@ impl OwnClient {
             .inside_broker(self.routes())
     }
 
-    fn config(&self, client_id: &str) -> ClientConfig {
+    pub(super) fn config(&self, client_id: &str) -> ClientConfig {
         let address = address_text(&self.advertised_host, self.advertised_port);
         let mut config = ClientConfig::new(address);
         client_id.clone_into(&mut config.client_id);

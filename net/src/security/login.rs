@@ -2,17 +2,19 @@
 
 use std::{
     cell::{Cell, OnceCell, RefCell},
+    net::IpAddr,
     sync::Arc,
 };
 
 use millrace_engine::{io::Clock, meta::Image};
+use uuid::Uuid;
 
 use super::{
     ListenerSecurity,
     sasl::{Identity, Mechanism, Rejection, ServerExchange},
     scram::UsedCredential,
 };
-use crate::wire::ApiKey;
+use crate::wire::{ApiKey, Forwarded};
 
 /// All that a node may send after it has logged in to measure consumer lag, or for the console.
 const LAG_APIS: [ApiKey; 15] = [
@@ -43,6 +45,7 @@ pub(crate) struct Login {
     mechanism: OnceCell<Mechanism>,
     exchange: RefCell<Option<ServerExchange>>,
     credential: Cell<Option<UsedCredential>>,
+    forwarded: OnceCell<(IpAddr, String)>,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -81,6 +84,7 @@ impl Login {
             mechanism: self.mechanism.clone(),
             exchange: RefCell::default(),
             credential: self.credential.clone(),
+            forwarded: self.forwarded.clone(),
         })
     }
 
@@ -92,10 +96,32 @@ impl Login {
         self.user.get().map_or("ANONYMOUS", String::as_str)
     }
 
+    /// The browser for which the client claims to act, and the ID of the action.
+    pub(crate) fn forwarded(&self) -> Option<(IpAddr, &str)> {
+        self.forwarded.get().map(|(address, action)| (*address, &**action))
+    }
+
+    /// The first claim lasts, so that no later request widens the connection's rights.
+    pub(crate) fn note_forwarded(&self, claim: Option<Forwarded>) {
+        if let Some(claim) = claim {
+            self.forwarded
+                .get_or_init(|| (claim.address, Uuid::from_bytes(claim.action_id).to_string()));
+        }
+    }
+
     /// Names the user of a listener without SASL.
     pub(crate) fn set_certificate_user(&self, user: String) {
         assert_eq!(self.stage.get(), Stage::Open, "SASL names the user otherwise");
         self.user.get_or_init(|| user);
+    }
+
+    /// How the client has proven its user. `None` if it is anonymous, or a node that measures lag.
+    pub(crate) fn protocol(&self) -> Option<&'static str> {
+        match self.mechanism.get() {
+            Some(Mechanism::Lag) => None,
+            Some(mechanism) => Some(mechanism.name()),
+            None => self.user.get().map(|_| "TLS"),
+        }
     }
 
     pub(crate) fn needs_sasl(&self) -> bool {

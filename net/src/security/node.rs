@@ -15,13 +15,14 @@ use millrace_engine::{
 };
 
 use super::{
-    ClientSecurity, LatestImage, ListenerSecurity, PeerSecurity, Result, Settings,
+    ClientSecurity, LatestImage, ListenerSecurity, PeerSecurity, Result, Settings, UserListener,
     jaas::JaasFile,
     listener::{UNAUTHENTICATED, UNENCRYPTED},
     reload::Reloader,
     sasl::{self, LagLogins, Lookup, Mechanism},
     tls,
 };
+use crate::audit::AuditLog;
 
 const INTER_BROKER_MECHANISM: &str = "sasl.mechanism.inter.broker.protocol";
 
@@ -67,7 +68,8 @@ impl NodeSecurity {
     fn load_listener(&self, name: &str, protocol: SecurityProtocol) -> Result<ListenerSecurity> {
         let placed = |why| format!("listener {name} ({}): {why}", protocol.name());
         let settings = self.settings(name, protocol);
-        let listener = ListenerSecurity::load(name, protocol, &settings).map_err(placed)?;
+        let listener =
+            ListenerSecurity::load(name, protocol, &settings, self.audit()).map_err(placed)?;
         if tls::ClientAuth::of(&settings) != tls::ClientAuth::None {
             tls::refuse_revocation_checks(self.config.java_options()).map_err(placed)?;
         }
@@ -165,6 +167,18 @@ impl NodeSecurity {
         Ok(client)
     }
 
+    /// How the console connects to the client listener with this index, on any broker.
+    pub(crate) fn user_listener(&self, index: usize) -> Result<UserListener> {
+        let (listener, protocol) =
+            (self.listeners[index].clone(), self.config.listeners[index].protocol);
+        let settings = self.settings(listener.name(), protocol);
+        let without_sasl =
+            if protocol.has_tls() { SecurityProtocol::Ssl } else { SecurityProtocol::Plaintext };
+        let transport = ClientSecurity::load(without_sasl, INTER_BROKER_MECHANISM, &settings)?;
+        transport.tls_context().map_or(Ok(()), |tls| self.reloader.watch(None, tls))?;
+        Ok(UserListener { index, listener, transport })
+    }
+
     pub(super) fn config(&self) -> &Arc<BrokerConfig> {
         &self.config
     }
@@ -176,6 +190,10 @@ impl NodeSecurity {
     /// Where the node's images are to be published.
     pub(crate) fn metadata(&self) -> &LatestImage {
         &self.metadata
+    }
+
+    pub(crate) fn audit(&self) -> &AuditLog {
+        self.metadata.audit()
     }
 
     /// Logs a warning for each weak listener that other hosts can reach.

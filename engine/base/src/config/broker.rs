@@ -357,6 +357,12 @@ impl BrokerConfig {
         Reader(&self.settings).text("millrace.io.backend").unwrap_or_default()
     }
 
+    /// `millrace.console.listener.name`.
+    #[must_use]
+    pub fn console_listener_name(&self) -> Option<String> {
+        Reader(&self.settings).text("millrace.console.listener.name").filter(|it| !it.is_empty())
+    }
+
     /// `millrace.console.records.enable`.
     #[must_use]
     pub fn console_shows_records(&self) -> bool {
@@ -367,6 +373,12 @@ impl BrokerConfig {
     #[must_use]
     pub fn registry_listener(&self) -> Option<(String, u16)> {
         registry::listener(&Reader(&self.settings)).ok().flatten()
+    }
+
+    /// `millrace.audit.enable`.
+    #[must_use]
+    pub fn audits(&self) -> bool {
+        Reader(&self.settings).boolean(super::AUDIT_ENABLE)
     }
 
     /// `millrace.schemas.topic.protected`.

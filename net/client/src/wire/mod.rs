@@ -10,6 +10,7 @@
 //! [`DecodeError`] means that the connection is to be closed, as Kafka does.
 
 pub mod api_versions;
+pub mod audit_backlog;
 pub mod clocks;
 pub mod coverage;
 mod cursor;
@@ -21,6 +22,7 @@ mod error;
 mod error_code;
 mod error_fields;
 pub mod fetch;
+mod forwarded;
 pub mod frame;
 mod grouped;
 mod header;
@@ -51,6 +53,7 @@ pub use endpoint::{LeaderIdAndEpoch, NodeEndpoint};
 pub use error::{DecodeError, EncodeError};
 pub use error_code::ErrorCode;
 pub use error_fields::ErrorCodes;
+pub use forwarded::Forwarded;
 pub use grouped::{Grouped, Item, Items, Topic};
 pub use header::{RequestHeader, read_response_header};
 pub use invalid::InvalidRequest;

@@ -7,11 +7,15 @@ use std::{net::IpAddr, sync::Arc};
 
 use millrace_engine::{
     acl::{Operation, Resource, ResourceType},
+    config::METRICS_LISTENER,
     meta::{Image, Topic},
 };
 
 use super::refusal::{Refusal, Result};
-use crate::{registry::Caller, security::audit};
+use crate::{
+    audit::{Actor, AuditLog},
+    registry::Caller,
+};
 
 /// Kafka's name for a client that has not logged in.
 const ANONYMOUS: &str = "ANONYMOUS";
@@ -21,6 +25,7 @@ pub(in crate::monitor) struct Viewer {
     /// `None` if the request needed no login.
     user: Option<String>,
     address: IpAddr,
+    audit: AuditLog,
 }
 
 impl Viewer {
@@ -28,8 +33,18 @@ impl Viewer {
         image: Arc<Image>,
         user: Option<String>,
         address: IpAddr,
+        audit: AuditLog,
     ) -> Self {
-        Self { image, user, address }
+        Self { image, user, address, audit }
+    }
+
+    /// The node's audit log, which says whether auditing is on.
+    pub(super) fn audit(&self) -> &AuditLog {
+        &self.audit
+    }
+
+    pub(super) fn actor(&self) -> Actor<'_> {
+        Actor::new(self.user(), self.address, METRICS_LISTENER)
     }
 
     /// The metadata at the time of the request.
@@ -39,7 +54,8 @@ impl Viewer {
 
     /// The same user, for the schema registry.
     pub(super) fn caller(&self) -> Caller {
-        Caller::new(Some(self.image.clone()), self.user.as_deref(), self.address)
+        let origin = (self.address, METRICS_LISTENER);
+        Caller::new(Some(self.image.clone()), self.user.as_deref(), origin, self.audit.clone())
     }
 
     pub(super) fn has_logged_in(&self) -> bool {
@@ -48,6 +64,10 @@ impl Viewer {
 
     pub(super) fn user(&self) -> &str {
         self.user.as_deref().unwrap_or(ANONYMOUS)
+    }
+
+    pub(super) fn address(&self) -> IpAddr {
+        self.address
     }
 
     /// For the entries of a list, whose denial is not logged.
@@ -75,12 +95,32 @@ impl Viewer {
         if self.allows(operation, resource) {
             return Ok(());
         }
+        self.audit().denied(&self.actor(), format_args!("HTTP"), operation.name(), &resource);
+        Err(Refusal::forbidden(self.lack(operation, resource)))
+    }
+
+    /// The sentences that tell the user of a missing permission.
+    pub(super) fn lack(&self, operation: Operation, resource: Resource<'_>) -> String {
         let (user, operation) = (self.user(), operation.name());
-        audit::denied(user, self.address, format_args!("HTTP"), operation, &resource);
-        Err(Refusal::forbidden(format!(
+        format!(
             "User:{user} lacks the {operation} permission on {resource}. An administrator can \
              change the ACLs with `millrace acls`."
-        )))
+        )
+    }
+
+    /// The workers read records from other nodes as a node, so those apply no ACL to the user.
+    pub(super) fn require_own_acls(&self) -> Result<()> {
+        let image = &self.image;
+        if image.is_replicated()
+            && image.config().security.authorizer.is_none()
+            && image.acls().count() > 0
+        {
+            return Err(Refusal::forbidden(
+                "The cluster has ACLs that this node does not enforce, so it shows no records. \
+                 Set authorizer.class.name on it.",
+            ));
+        }
+        Ok(())
     }
 
     /// The topic `name`, if it exists and the user is allowed `operation` on it.
