@@ -476,6 +476,7 @@ fn the_audit_log_begins_only_after_the_last_node_is_upgraded() {
     cluster.nodes().iter_mut().for_each(|node| launch_as(node, &Release::V0_7.binary()));
     cluster.start_all();
     cluster.wait_for_brokers();
+    cluster.create_topic("orders", &[&[1, 2, 3], &[2, 3, 1], &[3, 1, 2]], &[]);
     let traffic = Traffic::start(&cluster, "orders", 3);
     cluster.node(1).set("millrace.console.changes.enable", "true");
     cluster.node(1).set("millrace.metrics.listener", &format!("127.0.0.1:{}", free_port()));
