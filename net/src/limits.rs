@@ -311,6 +311,12 @@ pub(crate) const METRICS_CLIENTS: usize = 16;
 /// Longest life of such a connection: as long as Prometheus waits by default.
 pub(crate) const METRICS_DEADLINE: Duration = Duration::from_secs(10);
 
+/// How much longer the connection of a POST request lives while a worker owes its response.
+pub(crate) const METRICS_POST_DEADLINE: Duration = Duration::from_secs(50);
+
+/// The longest body of such a request, in bytes.
+pub(crate) const METRICS_BODY_BYTES: usize = 1 << 20;
+
 /// Longest request for that page, in bytes.
 pub(crate) const METRICS_REQUEST_BYTES: usize = 8 << 10;
 
@@ -395,11 +401,20 @@ pub(crate) const CONSOLE_QUEUE: usize = 8;
 /// The timeout of each call that such a thread makes.
 pub(crate) const CONSOLE_CALL_TIMEOUT_MS: u64 = 2_000;
 
+/// The same for a call that previews or applies a change.
+pub(crate) const CONSOLE_CHANGE_CALL_TIMEOUT_MS: u64 = 15_000;
+
+/// Changes that wait for the one thread that applies them.
+pub(crate) const CONSOLE_CHANGES_QUEUE: usize = 4;
+
 /// Such a thread replaces its connections and cached metadata after this long, or just drops them.
 pub(crate) const CONSOLE_CLIENT_LIFETIME: Duration = Duration::from_secs(60);
 
 /// A request for records begins no further batch after this long.
 pub(crate) const CONSOLE_SCAN_TIME: Duration = Duration::from_millis(250);
+
+/// A step of resending begins no further letter after this long. Its preview may take five steps.
+pub(crate) const CONSOLE_RESEND_TIME: Duration = Duration::from_secs(1);
 
 /// The bytes that one fetch of a search asks for. Browsing asks for an eighth.
 pub(crate) const CONSOLE_FETCH_BYTES: i32 = 2 << 20;
@@ -510,6 +525,24 @@ pub(crate) const HTTP_LOGIN_PAUSE: Duration = Duration::from_millis(100);
 
 /// The wrong passwords of all users at one address within this many such pauses.
 pub(crate) const HTTP_LOGIN_FAILURES: u32 = 10;
+
+/// How long a change waits for the latest metadata, which has the old values of its audit event.
+pub(crate) const AUDIT_METADATA_WAIT_MS: i32 = 1_000;
+
+/// A request's audit event reads no further group's old offsets once it has this many.
+pub(crate) const AUDIT_OLD_OFFSETS: usize = 100_000;
+
+/// The resources of one audit event. A request with more has several events.
+pub(crate) const AUDIT_EVENT_RESOURCES: usize = 20_000;
+
+/// The failed resources that a request's audit event lists. The others are counted.
+pub(crate) const AUDIT_FAILED_RESOURCES: usize = 100;
+
+/// A connection's commit from outside a group is routine for this long after its previous one.
+pub(crate) const AUDIT_COMMIT_MEMORY: Duration = Duration::from_mins(10);
+
+/// The groups for which a connection remembers such commits.
+pub(crate) const AUDIT_COMMITTED_GROUPS: usize = 10_000;
 
 /// The characters of a name or a reason that an audit line shows.
 pub(crate) const AUDIT_TEXT_CHARS: usize = 300;

@@ -123,7 +123,16 @@ const HOMES: &[(&str, &[&str])] = &[
     ("regex_syntax", &["formats/src/json_schema/"]),
     ("regress", &["formats/src/json_schema/pattern.rs"]),
     ("boon", &["formats/src/json_schema/"]),
-    ("serde", &["bench/src/", "formats/src/", "net/src/registry/", "tools/src/json.rs"]),
+    (
+        "serde",
+        &[
+            "bench/src/",
+            "formats/src/",
+            "net/src/monitor/console/changes/",
+            "net/src/registry/",
+            "tools/src/json.rs",
+        ],
+    ),
     (
         "serde_json",
         &[
@@ -136,6 +145,9 @@ const HOMES: &[(&str, &[&str])] = &[
             "tools/src/transactions/rows.rs",
             "tools/src/schemas/",
             "tools/src/mirror/schemas.rs",
+            "net/src/handler/audit/",
+            "net/src/handler/shared/audit/",
+            "tests/suites/access/acls/audit/",
             "formats/src/",
             "net/src/registry/",
             "net/client/src/registry/",
@@ -145,6 +157,7 @@ const HOMES: &[(&str, &[&str])] = &[
             "tests/suites/benchmark/bench_application/",
             "tests/suites/benchmark/bench_guarantees.rs",
             "tools/src/cluster/plan_file.rs",
+            "net/src/activity/",
             "net/src/monitor/console/",
             "net/src/security/",
             "net/client/src/security/",

@@ -111,6 +111,7 @@ pub(super) fn describe(
     let uncommitted =
         rows.iter().filter(|it| !it.members.is_empty() && it.uncommitted_records().is_some());
     Ok(json!({
+        "id": id,
         "type": details.kind.name(),
         "state": group.state,
         "assignor": cut(&group.assignor),

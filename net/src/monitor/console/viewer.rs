@@ -66,6 +66,10 @@ impl Viewer {
         self.user.as_deref().unwrap_or(ANONYMOUS)
     }
 
+    pub(super) fn address(&self) -> IpAddr {
+        self.address
+    }
+
     /// For the entries of a list, whose denial is not logged.
     pub(super) fn allows(&self, operation: Operation, resource: Resource<'_>) -> bool {
         self.image.access(self.user(), self.address).allows(operation, resource)
@@ -91,12 +95,32 @@ impl Viewer {
         if self.allows(operation, resource) {
             return Ok(());
         }
+        self.audit().denied(&self.actor(), format_args!("HTTP"), operation.name(), &resource);
+        Err(Refusal::forbidden(self.lack(operation, resource)))
+    }
+
+    /// The sentences that tell the user of a missing permission.
+    pub(super) fn lack(&self, operation: Operation, resource: Resource<'_>) -> String {
         let (user, operation) = (self.user(), operation.name());
-        self.audit().denied(&self.actor(), format_args!("HTTP"), operation, &resource);
-        Err(Refusal::forbidden(format!(
+        format!(
             "User:{user} lacks the {operation} permission on {resource}. An administrator can \
              change the ACLs with `millrace acls`."
-        )))
+        )
+    }
+
+    /// The workers read records from other nodes as a node, so those apply no ACL to the user.
+    pub(super) fn require_own_acls(&self) -> Result<()> {
+        let image = &self.image;
+        if image.is_replicated()
+            && image.config().security.authorizer.is_none()
+            && image.acls().count() > 0
+        {
+            return Err(Refusal::forbidden(
+                "The cluster has ACLs that this node does not enforce, so it shows no records. \
+                 Set authorizer.class.name on it.",
+            ));
+        }
+        Ok(())
     }
 
     /// The topic `name`, if it exists and the user is allowed `operation` on it.
