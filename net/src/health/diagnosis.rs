@@ -13,7 +13,7 @@ use crate::{
         admin::{LogDir, Quorum},
         error::{ClientError, Result},
     },
-    layout::{Partition, counted, is_reachable, list, some_names},
+    layout::{Partition, binary_size, counted, is_reachable, list, some_names},
 };
 
 /// A disk with less free space than its size divided by this gets a note.
@@ -420,15 +420,6 @@ const OF_PARTITIONS: [(&str, &str, &str); 5] = [
          behind, check their disks, their network and any replication throttle.",
     ),
 ];
-
-/// `512 B` or `1.50 GiB`.
-fn binary_size(bytes: u64) -> String {
-    let mut units = [(50, "PiB"), (40, "TiB"), (30, "GiB"), (20, "MiB"), (10, "KiB")].into_iter();
-    match units.find(|(bits, _)| bytes >> bits > 0) {
-        Some((bits, unit)) => format!("{:.2} {unit}", bytes as f64 / (1_u64 << bits) as f64),
-        None => format!("{bytes} B"),
-    }
-}
 
 /// `broker 1` or `brokers 1,2`.
 pub(super) fn named(noun: &str, ids: &BTreeSet<i32>) -> String {

@@ -301,6 +301,15 @@ pub fn some_names(partitions: &[&Partition]) -> String {
     }
 }
 
+/// `512 B` or `1.50 GiB`.
+pub(crate) fn binary_size(bytes: u64) -> String {
+    let mut units = [(50, "PiB"), (40, "TiB"), (30, "GiB"), (20, "MiB"), (10, "KiB")].into_iter();
+    match units.find(|(bits, _)| bytes >> bits > 0) {
+        Some((bits, unit)) => format!("{:.2} {unit}", bytes as f64 / (1_u64 << bits) as f64),
+        None => format!("{bytes} B"),
+    }
+}
+
 /// `1 partition` or `2 partitions`.
 pub fn counted(count: usize, noun: &str) -> String {
     format!("{count} {noun}{}", if count == 1 { "" } else { "s" })

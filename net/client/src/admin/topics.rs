@@ -148,7 +148,7 @@ impl Admin {
                 {
                     Ok(Ok(()))
                 }
-                Err(error) if error.is_retriable() && !error.is_unknown_topic() => Err(error),
+                Err(error) if error.is_retriable() && !gone.contains(&error.code()) => Err(error),
                 deleted => Ok(deleted),
             }
         });

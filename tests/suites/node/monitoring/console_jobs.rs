@@ -95,7 +95,7 @@ fn a_topic_is_created_widened_and_configured_and_only_the_named_settings_change(
     for (settings, warning) in [
         (json!({ "retention.ms": "0" }), "Retention will delete up to 5 records."),
         (json!({ "retention.ms": "3600000" }), "No record is old enough"),
-        (json!({ "retention.bytes": "1" }), "bytes of old records."),
+        (json!({ "retention.bytes": "1" }), " B of old records."),
         (json!({ "cleanup.policy": "compact,delete" }), "all but the latest record of each key"),
         (json!({ "retention.ms": "-1", "retention.bytes": "-1" }), r#""warnings":[]"#),
     ] {
@@ -165,7 +165,9 @@ fn a_deletion_names_its_losses_needs_the_name_and_takes_only_what_was_previewed(
     let compact = vec![("cleanup.policy".to_owned(), "compact".to_owned())];
     let topic = NewTopic { partitions: 2, configs: compact, ..NewTopic::new("t") };
     eventually("the topic is new", || admin.create_topic(&topic, false).ok());
-    assert!(admin.delete_topic_with_id("t", id).is_err());
+    assert!(
+        admin.delete_topic_with_id("t", id).is_err_and(|it| it.to_string().contains("TOPIC_ID"))
+    );
     assert_eq!((page.post("apply", &order).0, partitions(&mut admin, "t")), (409, 2));
     assert_refused(&page, "delete-records", &json!({ "topic": "t", "before": "end" }), "compacted");
     page.change("delete-topic", &form);
@@ -191,6 +193,13 @@ pub(super) fn stall_reassignment(secured: &mut SecuredCluster) {
 fn preferred_leaders_are_elected_and_a_reassignment_is_cancelled() {
     let mut secured = SecuredCluster::start(&[]);
     let bootstrap = secured.cluster.brokers()[0].to_string();
+    let as_ops = [("Authorization", &*basic("ops", PASSWORD))];
+    for view in ["users", "quotas"] {
+        assert_eq!(secured.listeners[1].ask_with(&[], view).0, 401);
+        assert_eq!(secured.listeners[1].ask_with(&as_ops, view).0, 403);
+    }
+    let form = json!({ "topic": "new" });
+    assert_refused(&secured.page("ops"), "create-topic", &form, "AUTHORIZATION_FAILED");
     misplace_leader(&mut secured);
     let (plan, _) = secured.page("admin").preview("elect-leaders", &json!({}));
     assert_eq!(

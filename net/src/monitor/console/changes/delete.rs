@@ -20,7 +20,7 @@ use crate::{
         error::{ClientError, Result},
         group::Offsets,
     },
-    layout::{counted, name},
+    layout::{binary_size, counted, name},
 };
 
 /// Such as `{"topic": "t", "before": "end"}`, or `{"topic": "t", "before": {"offset": 17}}`.
@@ -141,7 +141,7 @@ fn contents(user: &mut User, topic: &TopicInfo, usage: &Usage) -> String {
             .into();
     };
     let bytes = sizes(user, topic).map(|all| all.iter().sum::<u64>());
-    let bytes = bytes.map(|it| format!(", and {it} bytes on its leaders' disks"));
+    let bytes = bytes.map(|it| format!(", and {} on its leaders' disks", binary_size(it)));
     format!("The topic has up to {}{}.", counted(records, "record"), bytes.unwrap_or_default())
 }
 

@@ -16,7 +16,7 @@ use crate::{
         cluster::TopicInfo,
         error::{ClientError, Result},
     },
-    layout::counted,
+    layout::{binary_size, counted},
 };
 
 /// The settings that the form does not name stay as they are. `None` removes the topic's own value.
@@ -128,7 +128,9 @@ fn losses(
         let excess = sizes.map(|all| all.iter().map(|it| it.saturating_sub(most)).sum::<u64>());
         warnings.push(match excess {
             Some(0) => "The size limit gets lower. No partition is above it yet.".into(),
-            Some(bytes) => format!("Retention will delete up to {bytes} bytes of old records."),
+            Some(bytes) => {
+                format!("Retention will delete up to {} of old records.", binary_size(bytes))
+            }
             None => "The size limit gets lower, so retention may delete records.".into(),
         });
     }
