@@ -287,7 +287,9 @@ pub(super) fn groups(
         })
     });
     table["missing"] = view.image.and_then(|it| missing(it, OFFSETS_TOPIC, "groups")).into();
-    table["isComplete"] = measurement.is_of_cluster.into();
+    // A group's topics are known only after its first measurement.
+    let has_all = topic.is_empty() || measurement.groups.iter().all(|it| it.measured_at.is_some());
+    table["isComplete"] = (measurement.is_of_cluster && has_all).into();
     table["ageSeconds"] = measurement.time.elapsed().as_secs().into();
     table
 }

@@ -115,10 +115,9 @@ fn spellings_of(character: char, is_exact: bool) -> Vec<String> {
     let short = "\"\\/\n\r\t\u{8}\u{c}".chars().zip("\"\\/nrtbf".chars());
     let short = short.filter(|it| it.0 == character);
     all.extend(short.map(|it| escape(&format!("\\{}", it.1))));
-    let cases =
+    let cases: [String; 3] =
         [character.into(), character.to_lowercase().collect(), character.to_uppercase().collect()];
-    let cases: &[String] = if is_exact { &cases[..1] } else { &cases };
-    for case in cases {
+    for case in &cases[..if is_exact { 1 } else { 3 }] {
         let units = Vec::from_iter(case.encode_utf16().map(|unit| format!("{unit:04x}")));
         all.push(format!(r"\\u(?i-u:{})", units.join(r"\\u")));
     }

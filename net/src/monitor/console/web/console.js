@@ -102,7 +102,10 @@ const refreshHeader = poller(
   loadOverview,
   (loaded) => {
     document.body.classList.remove("stale");
+    const { view } = route();
     drawOverview(...loaded);
+    // The first tab depends on the user's permissions.
+    if (route().view !== view) navigate();
   },
   (error) => {
     document.body.classList.add("stale");

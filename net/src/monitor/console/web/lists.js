@@ -1,5 +1,6 @@
 // The tables of groups, topics and partitions.
 
+import { address } from "./address.js";
 import { trend } from "./charts.js";
 import { show, span } from "./dom.js";
 import { partitionState } from "./health.js";
@@ -39,8 +40,10 @@ export function drawGroups(groups) {
   const isOld = (group) => group.ageSeconds > OLD_SECONDS;
   const measured = (group) => (isOld(group) ? span("soft", `${age(group.ageSeconds)} ago: `) : null);
   const latest = (group) => (isOld(group) || group.unknown > 0 ? null : group.lagRecords);
-  const history = (group) => [...(trends.get(group.id) ?? []), latest(group)];
-  trends = new Map(groups.rows.map((group) => [group.id, history(group).slice(-TREND_POINTS)]));
+  // A topic's list has only a part of each group's lag.
+  const key = (group) => `${address().topic ?? ""}/${group.id}`;
+  const history = (group) => [...(trends.get(key(group)) ?? []), latest(group)];
+  trends = new Map(groups.rows.map((group) => [key(group), history(group).slice(-TREND_POINTS)]));
   table("groups", [
     ["Group", (it) => link("group", it.id), "left"],
     ["Type", (it) => it.type, "left"],
@@ -48,7 +51,7 @@ export function drawGroups(groups) {
     ["Topics", (it) => some(it.topics, it.topicCount), "left"],
     ["Coordinator", (it) => ((it.coordinator ?? -1) < 0 ? NONE : chip(it.coordinator)), "left"],
     ["Members", (it) => count(it.members)],
-    ["Trend", (it) => trend(trends.get(it.id))],
+    ["Trend", (it) => trend(trends.get(key(it)))],
     ["Lag, records", (it) => [measured(it), span("lag", withUncommitted(count(it.lagRecords), it))]],
     ["Lag, time", (it) => atLeast(age(it.lagSeconds), it.unknown + it.unmeasured)],
   ], groups.rows);

@@ -202,7 +202,10 @@ export async function openRecords(name) {
   await proceed();
   const id = rest.open ?? (isLink && `${Number(partition)}:${query.offset}`);
   if (reader !== own || opened !== null || failure !== null) return;
-  if (reader.state.rows.some((it) => idOf(it) === id)) return toggle(id);
+  if (reader.state.rows.some((it) => idOf(it) === id)) {
+    await toggle(id);
+    return byId("records").querySelector(".opened")?.scrollIntoView({ block: "nearest" });
+  }
   if (!rest.open) return;
   const [index, place] = rest.open.split(":");
   failure = new Error(`The record at offset ${place} of partition ${index} is not on this page.`);
