@@ -172,6 +172,7 @@ fn a_browser_keeps_searches_jumps_filters_and_pages_in_its_address() {
     let (broker, listener, producer) = start(1, &[]);
     send_numbered(&producer, 200, |number| (0, 1_000 * number));
     let browser = Browser::open(&format!("http://{}/#topic=t&view=records", listener.0));
+    wait_for_numbers(&browser, (150..200).rev());
     let move_to = |zone| browser.emulate("setTimezoneOverride", &json!({ "timezoneId": zone }));
     move_to("Asia/Kolkata");
     browser.query(&[("search", "V19")]);
@@ -219,6 +220,7 @@ fn a_browser_keeps_the_focus_and_says_what_is_cut_or_deleted() {
     send_numbered(&producer, 100, |number| (0, number));
     admin(&broker).delete_records("t", 0, 5).expect("deleted");
     let browser = Browser::open(&format!("http://{}/#topic=t&view=records", listener.0));
+    wait_for_numbers(&browser, (50..100).rev());
     browser.query(&[("from", "offset"), ("offset", "2")]);
     let note = "Partition 0 has no record to show at offset 2. Its records before offset 5 have \
                 been deleted.";
