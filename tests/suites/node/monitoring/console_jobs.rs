@@ -202,10 +202,10 @@ fn preferred_leaders_are_elected_and_a_reassignment_is_cancelled() {
     assert_refused(&secured.page("ops"), "create-topic", &form, "AUTHORIZATION_FAILED");
     misplace_leader(&mut secured);
     let (plan, _) = secured.page("admin").preview("elect-leaders", &json!({}));
-    assert_eq!(
-        plan["items"],
-        json!([{ "name": "moved-0", "old": "node 1", "new": "node 2", "note": "" }])
-    );
+    // The audit log's topic has grown with the cluster, so it may need an election too.
+    let item = json!({ "name": "moved-0", "old": "node 1", "new": "node 2", "note": "" });
+    assert!(plan["items"].as_array().is_some_and(|it| it.contains(&item)), "{plan}");
+    assert!(!plan["items"].to_string().contains("orders"), "{plan}");
     secured.page("admin").change("elect-leaders", &json!({}));
     secured.cluster.wait_for("moved", "2 leads", |it| it.leader == 2);
     secured.cluster.reassign("moved", 0, Some(&[1, 2]));
