@@ -272,11 +272,7 @@ impl Console {
                     page,
                 ))
             }
-            "/console/health" => {
-                let viewer = admitted()?;
-                viewer.require_cluster()?;
-                self.workers().and_then(|_| self.health.watch(view, &viewer))
-            }
+            "/console/health" => self.check_health(view, admitted()?.require_cluster()?),
             "/console/traffic" => {
                 Ok(self.traffic.watch(admitted()?.require_cluster()?.image(), self.workers().ok()))
             }
@@ -299,6 +295,11 @@ impl Console {
             _ => Err(Refusal::not_found("Try /, /metrics, /livez or /readyz.")),
         };
         Ok(as_response(json).into())
+    }
+
+    /// A node that cannot be a client says why.
+    fn check_health(&self, view: &View<'_>, viewer: &Viewer) -> Result<Value> {
+        self.workers().and_then(|_| self.health.watch(view, viewer))
     }
 
     fn route_records(&self, request: &Request<'_>, viewer: Viewer) -> Result<Reply> {
