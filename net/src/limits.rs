@@ -535,8 +535,14 @@ pub(crate) const AUDIT_OLD_OFFSETS: usize = 100_000;
 /// The resources of one audit event. A request with more has several events.
 pub(crate) const AUDIT_EVENT_RESOURCES: usize = 20_000;
 
+/// The same for the bytes of their names. Each of a group's partitions repeats its name.
+pub(crate) const AUDIT_EVENT_NAME_BYTES: usize = 4 << 20;
+
 /// The failed resources that a request's audit event lists. The others are counted.
 pub(crate) const AUDIT_FAILED_RESOURCES: usize = 100;
+
+/// It lists no further one once their names and values have this size.
+pub(crate) const AUDIT_FAILED_BYTES: usize = 64 << 10;
 
 /// A connection's commit from outside a group is routine for this long after its previous one.
 pub(crate) const AUDIT_COMMIT_MEMORY: Duration = Duration::from_mins(10);
@@ -559,7 +565,7 @@ pub(crate) const AUDIT_RETRY: Duration = Duration::from_millis(200);
 /// The resources in one record of the audit log. A batch ends once it has this size too.
 pub(crate) const AUDIT_PART_BYTES: usize = 256 << 10;
 
-/// A queue of the audit log takes no further event once it has this size.
+/// A budget of an audit queue takes no further event once it has this size.
 pub(crate) const AUDIT_QUEUE_BYTES: usize = 16 << 20;
 
 /// Equal logins, denials and reads are merged for this long.

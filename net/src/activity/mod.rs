@@ -78,12 +78,15 @@ impl Reader {
 /// The event of which `entry` is a part, with the resources of all parts that the log has.
 pub(crate) fn whole(admin: &mut Admin, entry: Entry, log: &Range<i64>) -> Result<Entry> {
     let Some((_, count)) = entry.part() else { return Ok(entry) };
-    let mut offsets = log.start.max(entry.offset - PARTS_APART)..log.end;
-    offsets.end = offsets.end.min(entry.offset + PARTS_APART);
     let (mut reader, mut parts) = (Reader::default(), BTreeMap::new());
-    while !offsets.is_empty() && u64::try_from(parts.len()) != Ok(count) {
-        let read = reader.read(admin, entry.partition, &mut offsets)?;
-        parts.extend(read.into_iter().filter(|it| it.id() == entry.id()).map(|it| (it.part(), it)));
+    // The parts are neighbours unless another node has written between them, so the search widens.
+    let near = i64::try_from(count).map_or(PARTS_APART, |it| it.min(PARTS_APART));
+    for reach in [near, PARTS_APART.min(near * 8), PARTS_APART] {
+        let mut offsets = log.start.max(entry.offset - reach)..log.end.min(entry.offset + reach);
+        while !offsets.is_empty() && u64::try_from(parts.len()) != Ok(count) {
+            let read = reader.read(admin, entry.partition, &mut offsets)?.into_iter();
+            parts.extend(read.filter(|it| it.id() == entry.id()).map(|it| (it.part(), it)));
+        }
     }
     Ok(entry.joined(parts.into_values().collect()))
 }

@@ -12,7 +12,7 @@ use std::{
 use millrace_engine::meta::Image;
 use serde_json::{Value, json};
 
-use super::wall_ms;
+use super::{Budget, wall_ms};
 use crate::{
     limits::{AUDIT_PART_BYTES, AUDIT_TEXT_CHARS},
     wire::ErrorCode,
@@ -175,6 +175,13 @@ impl Event<'_> {
             (_, _, true) => FAILURE,
             _ => SUCCESS,
         }
+    }
+
+    pub(super) fn budget(&self) -> Budget {
+        let is_of_consumers = |it: &Resource| {
+            matches!(it.kind, "Group" | "ShareGroup") || it.outcome.status() == FAILURE
+        };
+        if self.resources.iter().all(is_of_consumers) { Budget::Consumers } else { Budget::Main }
     }
 
     /// Its bodies. Each has some of the resources, and the status of the whole event.

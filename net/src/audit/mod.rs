@@ -20,6 +20,7 @@ use millrace_engine::{io::oneshot, meta::Image, notice};
 use self::{
     access::{Kind, Repeats},
     event::{Quoted, Source, Stamp},
+    queue::Budget,
 };
 pub(crate) use self::{
     access::{denials, failed_logins},
@@ -80,13 +81,13 @@ impl AuditLog {
             info: "millrace: audit: change: user={user} host={host} api={operation} \
                    status={status} resources={resources}"
         );
-        self.enqueue(CHANGES, &parts, Stamp::once(), Some(waiter));
+        self.enqueue(CHANGES, &parts, Stamp::once(), event.budget(), Some(waiter));
         committed
     }
 
     /// Records an event of the node itself, such as `Startup`.
     pub(crate) fn record_own(&self, operation: &str) {
-        self.enqueue(CHANGES, &[event::own(operation)], Stamp::once(), None);
+        self.enqueue(CHANGES, &[event::own(operation)], Stamp::once(), Budget::Main, None);
     }
 
     /// Takes each image, from the one with which the node has caught up.
@@ -116,7 +117,7 @@ impl AuditLog {
         let count = self.queue(partition).take_overflow();
         if count > 0 {
             let stamp = Stamp { count, ..Stamp::once() };
-            self.enqueue(partition, &[event::own("EventsDropped")], stamp, None);
+            self.enqueue(partition, &[event::own("EventsDropped")], stamp, Budget::Main, None);
         }
     }
 
@@ -125,13 +126,14 @@ impl AuditLog {
         partition: usize,
         parts: &[String],
         stamp: Stamp,
+        budget: Budget,
         waiter: Option<oneshot::Sender<()>>,
     ) {
         // A node that is only a controller has no shard that could write them.
         let Some(source) = self.0.source.get().filter(|it| it.is_broker) else { return };
         let queue = self.queue(partition);
         let first = queue.take_sequences(parts.len());
-        queue.push(source.complete(parts, stamp, partition, first), stamp.count, waiter);
+        queue.push(source.complete(parts, stamp, partition, first), stamp.count, budget, waiter);
     }
 }
 

@@ -14,6 +14,14 @@ use millrace_engine::io::oneshot;
 use super::lock;
 use crate::limits::{AUDIT_COMMIT_WAIT, AUDIT_PART_BYTES, AUDIT_QUEUE_BYTES};
 
+/// Each budget of a queue has `AUDIT_QUEUE_BYTES`, so a flood in one drops no event of the other.
+#[derive(Clone, Copy)]
+pub(super) enum Budget {
+    Main,
+    /// What a consumer can cause at any rate: changes of groups, and requests that fail.
+    Consumers,
+}
+
 #[derive(Default)]
 pub(crate) struct Queue {
     sequence: AtomicU64,
@@ -23,7 +31,8 @@ pub(crate) struct Queue {
 #[derive(Default)]
 struct Waiting {
     entries: VecDeque<Entry>,
-    bytes: usize,
+    /// By [`Budget`].
+    bytes: [usize; 2],
     dropped: u64,
     /// How many of the dropped events the topic has been told of.
     reported: u64,
@@ -33,6 +42,7 @@ struct Waiting {
 
 struct Entry {
     record: String,
+    budget: Budget,
     since: Instant,
     /// Dropping it ends the wait of a response.
     _waiter: Option<oneshot::Sender<()>>,
@@ -55,10 +65,11 @@ impl Queue {
         &self,
         records: Vec<String>,
         count: u64,
+        budget: Budget,
         waiter: Option<oneshot::Sender<()>>,
     ) {
         let mut waiting = lock(&self.waiting);
-        if waiting.bytes >= AUDIT_QUEUE_BYTES {
+        if waiting.bytes[budget as usize] >= AUDIT_QUEUE_BYTES {
             waiting.dropped += count;
             return;
         }
@@ -67,8 +78,9 @@ impl Queue {
         let since = Instant::now();
         let last = records.len();
         for (number, record) in (1..).zip(records) {
-            waiting.bytes += record.len();
-            let entry = Entry { record, since, _waiter: waiter.take_if(|_| number == last) };
+            waiting.bytes[budget as usize] += record.len();
+            let entry =
+                Entry { record, budget, since, _waiter: waiter.take_if(|_| number == last) };
             waiting.entries.push_back(entry);
         }
         waiting.bell = None;
@@ -82,7 +94,7 @@ impl Queue {
     /// The number of events dropped since the last call, once there is space to say so.
     pub(super) fn take_overflow(&self) -> u64 {
         let waiting = &mut *lock(&self.waiting);
-        if waiting.bytes >= AUDIT_QUEUE_BYTES {
+        if waiting.bytes[Budget::Main as usize] >= AUDIT_QUEUE_BYTES {
             return 0;
         }
         waiting.dropped - std::mem::replace(&mut waiting.reported, waiting.dropped)
@@ -111,7 +123,9 @@ impl Queue {
     /// Removes the `count` oldest records.
     pub(crate) fn remove(&self, count: usize) {
         let waiting = &mut *lock(&self.waiting);
-        waiting.bytes -= waiting.entries.drain(..count).map(|it| it.record.len()).sum::<usize>();
+        for entry in waiting.entries.drain(..count) {
+            waiting.bytes[entry.budget as usize] -= entry.record.len();
+        }
     }
 
     /// The number of records, and how long the oldest has waited.

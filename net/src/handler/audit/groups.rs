@@ -12,7 +12,7 @@ use crate::{
     audit::Activity,
     handler::shared::{
         Broker,
-        audit::{Audited, Changes, Place, Reads},
+        audit::{Audited, Changes, Place, Reads, may_be_made},
         call::Call,
     },
     wire::{
@@ -126,8 +126,10 @@ impl Audited<OffsetCommitResponse> for OffsetCommitRequest {
         let offsets = paired(offsets_in(self, &image), results, 0);
         let known = changes.before.groups.get(&*self.group_id);
         let old = |(topic, index): Key<'_>| known?.get(topic, index);
-        let may_move_back =
-            known.is_none() || offsets.iter().any(|(key, (new, _))| Some(*new) < old(*key));
+        // A consumer repeats a refused commit for as long as it runs.
+        let may_move_back = offsets.iter().any(|(key, (new, code))| {
+            may_be_made(*code) && (known.is_none() || Some(*new) < old(*key))
+        });
         let outcome = offsets.values().map(|(_, code)| code.unsigned_abs()).min().unwrap_or(0);
         let now_ns = broker.shard.env().monotonic_ns();
         let is_repeat = peer.recent_commits.repeats(&self.group_id, outcome, now_ns);

@@ -257,12 +257,16 @@ fn large_changes_are_split_and_those_that_overflow_the_queue_are_counted() {
     }));
     let mut admin = rig.cluster.admin();
     (0..REQUESTS).for_each(|_| admin.create_acls(&acls).expect("the change goes on"));
+    // What a consumer can cause has its own space, so neither kind displaces the other.
+    rig.run("configs alter --group g --add-config consumer.session.timeout.ms=50000", "")
+        .expect("it is set");
     fs::remove_dir_all(fillers).expect("our own files");
 
     let bootstrap = rig.cluster.bootstrap();
     let events = wait_for(&bootstrap, CHANGES, |it| !nodes_of(it, "EventsDropped").is_empty());
     let dropped = count(&events, |it| it["api"]["operation"] == "EventsDropped");
     let stored = count(&events, |it| it["unmapped"]["part"] == 1);
+    assert_eq!(count(&events, |it| it["resources"][0]["type"] == "Group"), 1);
     assert!(dropped > 0 && stored + dropped == REQUESTS, "{stored} and {dropped}");
     let mut sizes = BTreeMap::new();
     for part in events.iter().filter(|it| it["api"]["operation"] == "CreateAcls") {

@@ -9,7 +9,9 @@ use super::before::Before;
 use crate::{
     audit::{Activity, Actor, Event, Outcome, Resource},
     handler::shared::call::Call,
-    limits::{AUDIT_EVENT_RESOURCES, AUDIT_FAILED_RESOURCES},
+    limits::{
+        AUDIT_EVENT_NAME_BYTES, AUDIT_EVENT_RESOURCES, AUDIT_FAILED_BYTES, AUDIT_FAILED_RESOURCES,
+    },
     wire::ErrorCode,
 };
 
@@ -20,6 +22,12 @@ const RETRIED_ELSEWHERE: [ErrorCode; 4] = [
     ErrorCode::NotCoordinator,
     ErrorCode::NotLeaderOrFollower,
 ];
+
+/// Whether a change with this error code has been made, or may have been.
+pub(in crate::handler) fn may_be_made(code: i16) -> bool {
+    RETRIED_ELSEWHERE.contains(&ErrorCode::from_i16(code))
+        || !matches!(Outcome::of_code(code), Outcome::Failure(_))
+}
 
 /// What is changed.
 #[derive(Clone, Copy)]
@@ -66,8 +74,11 @@ pub(in crate::handler) struct Changes<'a> {
     pub(in crate::handler) before: &'a Before,
     pub(in crate::handler) after: Arc<Image>,
     event: Event<'a>,
+    name_bytes: usize,
     failures: usize,
-    last_failure: Outcome,
+    failed_bytes: usize,
+    /// The number of failures that are not listed, and the last of them.
+    omitted: Option<(usize, Outcome)>,
 }
 
 impl<'a> Changes<'a> {
@@ -80,7 +91,16 @@ impl<'a> Changes<'a> {
         let actor = Actor { client_id: call.header.client_id.as_deref(), ..call.peer.actor() };
         let event = Event { actor, operation, activity, resources: Vec::new() };
         let after = call.broker.image();
-        Self { call, before, after, event, failures: 0, last_failure: Outcome::Success }
+        Self {
+            call,
+            before,
+            after,
+            event,
+            name_bytes: 0,
+            failures: 0,
+            failed_bytes: 0,
+            omitted: None,
+        }
     }
 
     /// Adds a resource with its error code. `data` has its `new` values, and its `old` ones if they
@@ -94,27 +114,32 @@ impl<'a> Changes<'a> {
             _ => return,
         };
         if matches!(outcome, Outcome::Failure(_)) {
-            self.failures += 1;
-            if self.failures > AUDIT_FAILED_RESOURCES {
-                self.last_failure = outcome;
+            if self.failures == AUDIT_FAILED_RESOURCES || self.failed_bytes >= AUDIT_FAILED_BYTES {
+                self.omitted = Some((self.omitted.as_ref().map_or(1, |it| it.0 + 1), outcome));
                 return;
             }
+            self.failures += 1;
+            self.failed_bytes += place.name.len() + data.to_string().len();
         }
         if let Some(fields) = data.as_object_mut().filter(|_| outcome.is_denial()) {
             fields.remove("old");
         }
-        if self.event.resources.len() == AUDIT_EVENT_RESOURCES {
+        if self.event.resources.len() == AUDIT_EVENT_RESOURCES
+            || self.name_bytes >= AUDIT_EVENT_NAME_BYTES
+        {
             let _not_awaited = self.call.peer.audit().record(&self.event);
             self.event.resources.clear();
+            self.name_bytes = 0;
         }
+        self.name_bytes += place.name.len();
         let resource = place.resource(&[&self.before.image, &self.after], data, outcome);
         self.event.resources.push(resource);
     }
 
     pub(super) fn into_event(mut self) -> Event<'a> {
-        if self.failures > AUDIT_FAILED_RESOURCES {
-            let data = json!({ "count": self.failures - AUDIT_FAILED_RESOURCES });
-            let omitted = Place::new("Omitted", "").resource(&[], data, self.last_failure);
+        if let Some((count, outcome)) = self.omitted {
+            let data = json!({ "count": count });
+            let omitted = Place::new("Omitted", "").resource(&[], data, outcome);
             self.event.resources.push(omitted);
         }
         self.event

@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 use self::before::Before;
 pub(in crate::handler) use self::{
     before::Reads,
-    changes::{Changes, Place, settings_values},
+    changes::{Changes, Place, may_be_made, settings_values},
 };
 use super::{Broker, Peer, call::Call};
 use crate::{

@@ -61,9 +61,10 @@ impl User {
     /// The topic with its ID and partitions. Fails if it is unknown or the user may not see it.
     pub(super) fn topic(&mut self, name: &str) -> Result<TopicInfo> {
         let found = self.admin.metadata(Some(&[name]))?.topics.remove(name);
-        let topic = found.ok_or_else(|| ClientError::invalid("the broker does not list it"));
-        let topic = topic.and_then(|it| it.failure().map_or(Ok(it), Err));
-        topic.map_err(|error| error.during(&format!("topic {name}")))
+        let unlisted =
+            || ClientError::invalid(format!("the broker does not list the topic {name}"));
+        let topic = found.ok_or_else(unlisted)?;
+        topic.failure().map_or(Ok(topic), Err)
     }
 }
 

@@ -91,6 +91,24 @@ fn a_reset_is_recorded_and_a_client_that_keeps_committing_is_not() {
 }
 
 #[test]
+fn a_refused_commit_is_recorded_once_and_its_event_stays_small() {
+    let mut rig = start();
+    rig.root.ask(8, &commit(&[(0, 10, "")]));
+    for _ in 0..3 {
+        rig.root.ask(8, &commit(&[(0, 1, &"x".repeat(5_000))]));
+    }
+    let mut wide = commit(&Vec::from_iter((2..102).map(|it| (it, 1, ""))));
+    wide.group_id = "g".repeat(30_000).into();
+    rig.root.ask(8, &wide);
+
+    let events = rig.events();
+    let statuses = Vec::from_iter(events.iter().map(|it| &it["status"]));
+    assert_eq!(statuses, ["Success", "Failure", "Failure"]);
+    let listed = rows(&events[2..]);
+    assert_eq!((listed.len(), &listed[3][3]["count"]), (4, &json!(97)));
+}
+
+#[test]
 fn pipelined_commits_have_the_offset_before_each_as_their_old_value() {
     let mut rig = start();
     let frames = (0..20).rev().map(|offset| Client::frame(8, &commit(&[(0, offset, "")])));
