@@ -1,5 +1,4 @@
 // The Activity view: the audit log's events, newest first, with an undo for those that have one.
-/* global FormData */
 
 import { address, remember } from "./address.js";
 import { load } from "./api.js";

@@ -1,7 +1,7 @@
 // The one dialog of every change: its form, its preview and its result.
 //
 // A view calls `defineJob` and shows a `changeButton`. No address opens the dialog or fills it in.
-/* global document, navigator */
+/* global document */
 
 import { post } from "./api.js";
 import { visible } from "./contents.js";
