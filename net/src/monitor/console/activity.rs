@@ -44,8 +44,7 @@ impl Step {
         }
         topic?;
         let kind = optional(request, "kind")?.unwrap_or(Kind::Change);
-        let mut reader = Reader::default();
-        reader.filter = Filter {
+        let filter = Filter {
             kinds: vec![kind],
             since_ms: optional::<i64>(request, "since")?.map(|it| it.max(0)),
             until_ms: optional(request, "until")?,
@@ -53,6 +52,7 @@ impl Step {
             resource: optional(request, "resource")?,
             outcome: optional(request, "outcome")?,
         };
+        let mut reader = Reader { filter, ..Reader::default() };
         let wanted = optional(request, "from")?.unwrap_or(0)
             ..optional(request, "before")?.unwrap_or(i64::MAX);
         Ok(Self { viewer, reader, partition: kind.partition(), wanted })
