@@ -52,7 +52,7 @@ impl Step {
             resource: optional(request, "resource")?,
             outcome: optional(request, "outcome")?,
         };
-        let mut reader = Reader { filter, ..Reader::default() };
+        let reader = Reader { filter, ..Reader::default() };
         let wanted = optional(request, "from")?.unwrap_or(0)
             ..optional(request, "before")?.unwrap_or(i64::MAX);
         Ok(Self { viewer, reader, partition: kind.partition(), wanted })

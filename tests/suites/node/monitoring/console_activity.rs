@@ -82,7 +82,7 @@ fn the_command_filters_and_follows_events_and_keeps_names_as_text() {
     let mut follower = command.spawn().expect("it starts");
     let mut followed = BufReader::new(follower.stdout.take().expect("piped")).lines();
     assert!(followed.next().expect("a heading").expect("text").starts_with("TIME"));
-    let (tell, told) = mpsc::channel();
+    let (tell, told) = mpsc::sync_channel(1_000);
     thread::spawn(move || followed.map_while(Result::ok).try_for_each(|it| tell.send(it)));
 
     let group = format!("{HOSTILE}\x1b[2J\u{9b}\u{202e}\u{200b}");
