@@ -230,4 +230,5 @@ def main() -> bool:
     return ready < SCHEMAS / 10_000 and memory < SCHEMAS / 200 and all(is_cheap) and served == CLIENTS
 
 
-sys.exit(0 if main() else 1)
+if __name__ == "__main__":
+    sys.exit(0 if main() else 1)

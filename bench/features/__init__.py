@@ -1,0 +1,1 @@
+"""One benchmark of all features. `python -m bench.features --help` describes it."""
