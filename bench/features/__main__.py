@@ -1,5 +1,6 @@
 """Does a fixed piece of work through each feature, at a usual size and at ten times that, on
 Millrace and on its peer. Prints the medians, worst first, and saves every run in OUT/runs.tsv.
+An earlier runs.tsv is kept as previous.tsv.
 The exit code is 1 if a work fails its check, but not if it misses its aim.
 """
 
@@ -30,7 +31,7 @@ def parse() -> argparse.Namespace:
     add = parser.add_argument
     add("works", nargs="*", default=["*"], help="names or patterns, such as 'recompress-*'")
     add("--list", action="store_true", help="describe the works, and run none")
-    add("--out", type=Path, default=Path("target/features"), help="also holds the data meanwhile")
+    add("--out", type=Path, default=Path("target/features"), help="for runs.tsv and the data")
     add("--runs", type=int, default=3, help="runs of each work, side and size (3)")
     add("--sizes", nargs="+", choices=SIZES, default=list(SIZES))
     add("--sides", nargs="+", choices=["millrace", "baseline", "peer"])

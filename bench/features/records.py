@@ -71,6 +71,7 @@ def read(via: Connection, topic: str, end: int) -> Iterator[Batch]:
 
 def producer(trial: Trial, topic: str, settings: dict[str, str | int]) -> Producer:
     client = Producer({"bootstrap.servers": trial.broker.address, "log_level": 3} | settings)
+    trial.cleanup.callback(client.close)
     client.list_topics(topic, timeout=60)
     return client
 

@@ -9,8 +9,9 @@ from .trial import WORKS, Work
 
 GROWTH_AIM = 12
 HEAD = "work|size|CPU s|peer|ratio|aim|elapsed s|peer|ratio|aim|growth|worst|peer is"
-LEGEND = f"""Medians at the largest size that was run. Growth is our CPU time at the large size to that at the
-usual one, and its aim is {GROWTH_AIM}. Worst is the highest ratio of a figure to its aim, and ! marks a miss."""
+LEGEND = f"""Medians at the largest size that was run. ! marks a missed aim.
+Growth is our CPU time at the large size to that at the usual one, and its aim is {GROWTH_AIM}.
+Worst is the highest ratio of a figure to its aim."""
 
 
 class Row(NamedTuple):

@@ -4,6 +4,7 @@ import os
 import shlex
 import signal
 import subprocess
+import threading
 import time
 import uuid
 from collections.abc import Callable, Iterator, Sequence
@@ -13,7 +14,7 @@ from pathlib import Path
 from typing import Any
 
 from .broker import Broker
-from .process import Process, cpu_s, until
+from .process import TIMEOUT_S, Process, cpu_s, until
 from .wire import Connection, Struct
 
 NO_FSYNC = str(2**63 - 1)
@@ -175,6 +176,9 @@ class Trial:
             begun = time.perf_counter()
             child = subprocess.Popen(command, stdin=source, stdout=sink, stderr=log)
             self.cleanup.callback(child.kill)
+            watchdog = threading.Timer(TIMEOUT_S, child.kill)
+            watchdog.start()
+            self.cleanup.callback(watchdog.cancel)
             _, status, usage = os.wait4(child.pid, 0)
             self.figures = (usage.ru_utime + usage.ru_stime, time.perf_counter() - begun)
             child.returncode = os.waitstatus_to_exitcode(status)

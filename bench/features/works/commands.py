@@ -57,9 +57,8 @@ def consume(trial: Trial) -> None:
     topic, address = trial.topic(), trial.broker.address
     records.kcat(trial, topic, records.lines(trial.n))
     # With its default queue, kcat pauses for a second each time that the queue is full.
-    peer = (
-        f"kcat -C -q -b {address} -t {topic} -o beginning -c {trial.n} -X fetch.queue.backoff.ms=1"
-    )
+    peer = f"kcat -C -q -b {address} -t {topic} -o beginning -c {trial.n}"
+    peer += " -X queued.min.messages=10000000 -X queued.max.messages.kbytes=2000000"
     ours = f"consume {topic} -b {address} --from-beginning --max-messages {trial.n}"
     output = trial.command(ours, peer.split())
     expect(output == b"\n".join(records.lines(trial.n)) + b"\n", True, "the output is the input")
@@ -150,7 +149,8 @@ def mirror(trial: Trial) -> None:
 
     def wait_for(count: int) -> None:
         until(
-            lambda: copier.is_running() and sum(trial.offsets([topic], 12, via=copy)) == count, "the copy"
+            lambda: copier.is_running() and sum(trial.offsets([topic], 12, via=copy)) == count,
+            "the copy",
         )
 
     # The first copy warms the JVM.

@@ -9,7 +9,7 @@ from confluent_kafka import Producer
 
 from .. import records
 from ..process import TIMEOUT_S, until
-from ..trial import Trial, expect, work
+from ..trial import NO_FSYNC, Trial, expect, work
 from ..wire import Struct, decode, request
 
 
@@ -102,7 +102,7 @@ def rebalance(trial: Trial, api: str) -> None:
 
 @work("share-group", 100_000, "A share consumer accepts {n} records, 500 at a time", fsync=True)
 def share_group(trial: Trial) -> None:
-    topic, [group] = trial.topic(), new_groups(trial, 1)
+    topic, [group] = trial.topic(1, {"flush.messages": NO_FSYNC}), new_groups(trial, 1)
     trial.configure(group, "share.auto.offset.reset", "earliest", resource_type=32)
     member: Struct = {"GroupId": group, "MemberId": member_id()}
     state: Struct = {"MemberEpoch": 0, "SubscribedTopicNames": [topic]}
