@@ -97,7 +97,11 @@ fn what_java_drops_is_no_part_of_the_identity() {
     let identity = avro(text).identify().expect("a schema");
     avro(text).validate().expect("a valid schema");
     assert_eq!(identity.canonical, canonical(&plain));
-    assert!(serde_json::from_str::<Value>(&identity.text).is_ok() && identity.text.contains("//"));
+    assert!(
+        serde_json::from_str::<Value>(&identity.text).is_ok() && !identity.text.contains("see")
+    );
+    let documented = r#"{"type": "record", "name": "R", "doc": "see //", "fields": []} // one"#;
+    assert!(avro(documented).identify().expect("a schema").text.ends_with(r#"//","fields":[]}"#));
     let kept = json!({"type": "array", "items": {"type": "string", "avro.java.string": "String"}});
     assert_ne!(canonical(&of_type(&kept)), canonical(&plain));
     for broken in ["/* \"int\"", "\"int\" /", "\"int", "/*/ \"int\""] {

@@ -298,7 +298,7 @@ fn a_schema_file_gives_plain_records_or_those_of_a_registry() {
         assert_eq!(record.payload(), Some(cases[at].2), "{:?}", cases[at]);
     }
     for (files, cause) in [
-        (&*json, "missing properties"),
+        (&*json, "the field 'in.a' is required"),
         (&shop.path("outer.proto"), "name each file that it uses"),
         (&shop.save("avro.json", avro_record(&[]).to_string()), "Avro needs .avsc"),
         (&shop.save("schema.txt", "\"long\""), "must end in .avsc"),
