@@ -133,7 +133,7 @@ fn flags_with_units_need_no_scenario_and_the_report_says_only_what_applies() {
     let page = bench.text("out/report.html");
     let product = concat!("Millrace ", env!("CARGO_PKG_VERSION"));
     let load = "acks=all, linger.ms=5, batch.size=1048576, 1 partition, 1 producer, 1 consumer,";
-    for wanted in [product, load, "acks=all, not flushed", "record_size_bytes = 1024"] {
+    for wanted in [product, load, "acks=all, no fsync, 1 replica", "record_size_bytes = 1024"] {
         assert!(page.contains(wanted), "{wanted}");
     }
     let is_unoptimized = millrace_tests::broker::binary().ends_with("debug/millrace");
