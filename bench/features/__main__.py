@@ -7,6 +7,7 @@ The exit code is 1 if a work fails its check, but not if it misses its aim.
 import argparse
 import fnmatch
 import itertools
+import math
 import os
 import resource
 import shlex
@@ -24,6 +25,8 @@ from .trial import Trial, Work
 from .works import WORKS
 
 SIZES = {"usual": 1, "large": 10}
+# Kafka has settled once a run costs at least this share of the one before it.
+SETTLED = 0.85
 
 
 def parse() -> argparse.Namespace:
@@ -39,7 +42,7 @@ def parse() -> argparse.Namespace:
     add("--millrace", default=os.environ.get("MILLRACE_BIN", "millrace"), metavar="BINARY")
     add("--baseline", metavar="BINARY", help="a second Millrace to compare with")
     add("--reuse", type=Path, metavar="TSV", help="take the peer's figures from this runs.tsv")
-    add("--warm-ups", type=int, default=1, help="unmeasured runs on Kafka, at the large size (1)")
+    add("--warm-ups", type=int, default=6, help="the most unmeasured runs on Kafka (6)")
     add("--set", action="append", default=[], metavar="NAME=VALUE", help="a setting for --millrace")
     add(
         "--wrap",
@@ -94,8 +97,12 @@ class Runner:
         self.kafka_settings = work.settings
         if work.warms_up and work.name not in self.warm:
             self.warm.add(work.name)
+            before = math.inf
             for _ in range(self.options.warm_ups):
-                self.measure(work, "peer", "large", 0)
+                cpu_s = self.measure(work, "peer", "large", 0).cpu_s
+                if cpu_s >= before * SETTLED:
+                    break
+                before = cpu_s
         return self.kafka
 
     def measure(self, work: Work, side: str, size: str, run: int) -> report.Row:
