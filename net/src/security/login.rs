@@ -17,17 +17,22 @@ use super::{
 use crate::wire::{ApiKey, Forwarded};
 
 /// All that a node may send after it has logged in to measure consumer lag, or for the console.
-const LAG_APIS: [ApiKey; 15] = [
+const LAG_APIS: [ApiKey; 20] = [
     ApiKey::ApiVersions,
     ApiKey::ConsumerGroupDescribe,
+    ApiKey::DescribeCluster,
+    ApiKey::DescribeConfigs,
     ApiKey::DescribeGroups,
     ApiKey::DescribeLogDirs,
+    ApiKey::DescribeQuorum,
     ApiKey::DescribeShareGroupOffsets,
+    ApiKey::DescribeTopicPartitions,
     ApiKey::DescribeTransactions,
     ApiKey::Fetch,
     ApiKey::FindCoordinator,
     ApiKey::ListGroups,
     ApiKey::ListOffsets,
+    ApiKey::ListPartitionReassignments,
     ApiKey::ListTransactions,
     ApiKey::Metadata,
     ApiKey::OffsetFetch,

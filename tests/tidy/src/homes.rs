@@ -217,6 +217,7 @@ const HOMES: &[(&str, &[&str])] = &[
             "tests/suites/node/monitoring/",
             "tests/suites/node/without_io_uring.rs",
             "tests/suites/node/larger_hosts/counts.rs",
+            "tests/suites/access/security/http.rs",
             "tests/suites/access/security/moves.rs",
             "tests/suites/cluster/bulk_load/rig.rs",
             "tests/suites/cluster/slow_disk.rs",

@@ -100,7 +100,7 @@ fn without_an_authorizer_only_a_login_that_a_client_listener_takes_opens_private
 }
 
 #[test]
-fn the_login_for_lag_measures_a_share_group() {
+fn the_login_for_lag_measures_a_share_group_and_checks_the_health() {
     let settings = [
         ("inter.broker.listener.name", "SECURE"),
         ("millrace.metrics.lag.interval.ms", "100"),
@@ -117,6 +117,17 @@ fn the_login_for_lag_measures_a_share_group() {
         let page = Client::plain(rig.metrics).get("/metrics", "");
         page.contains("{group=\"workers\",topic").then_some(())
     });
+    let login = format!("Basic {}", BASE64_STANDARD.encode("admin:hunter2"));
+    let health = eventually("the console has checked the cluster", || {
+        let request = minreq::get(format!("http://{}/console/health", rig.metrics));
+        let request = request.with_header("Authorization", &login);
+        let response = request.with_header("X-Requested-With", "console").send().ok()?;
+        Some(response.as_str().ok()?.to_owned()).filter(|it| it.contains("problems"))
+    });
+    assert!(
+        health.contains(r#""failure":null"#) && health.contains(r#""problems":[]"#),
+        "{health}"
+    );
     assert!(!rig.node().log().contains("may only read"), "{}", rig.node().log());
 }
 

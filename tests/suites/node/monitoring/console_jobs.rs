@@ -280,6 +280,7 @@ fn quotas_and_acls_are_changed_and_undone_and_a_password_is_never_returned() {
     let job = "scram-user";
     let own = json!({ "user": "ops", "password": "swordfish" });
     let (plan, _) = secured.page("ops").preview(job, &own);
+    assert!(plan["warnings"].to_string().contains("stay connected"), "{plan}");
     let report = secured.page("ops").change(job, &own);
     let number =
         page.post("preview", &json!({ "job": job, "form": { "user": "a", "password": 4711 } }));

@@ -51,7 +51,7 @@ impl Job for ScramUser {
         work.retain(|it| !self.delete || old(it.0).is_some());
         let is_own = user.viewer.has_logged_in() && user.viewer.user() == self.user;
         if is_own {
-            // The broker closes the connections that have logged in with a changed credential.
+            // The broker closes the connections that have logged in with a deleted credential.
             work.sort_by_key(|it| user.mechanism == Some(it.0.name()));
         }
         let verb = if self.delete { "Delete" } else { "Set the password of" };
@@ -73,7 +73,14 @@ impl Job for ScramUser {
             plan.commands = Some(work.iter().map(command).collect());
         }
         if plan.items.iter().any(|it| it.old.is_some()) {
-            plan.warnings.push("Clients with the old password will be disconnected.".to_owned());
+            let warning = match self.delete {
+                true => "The user's clients will be disconnected.",
+                false => {
+                    "Clients that have logged in stay connected. If the old password has leaked, \
+                     delete the user."
+                }
+            };
+            plan.warnings.push(warning.to_owned());
         }
         if is_own {
             plan.warnings

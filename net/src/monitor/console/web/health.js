@@ -34,6 +34,12 @@ let isLastKnown = false;
  */
 const consoles = new Map();
 
+/**
+ * The nodes that were down at the last check.
+ * @type {number[]}
+ */
+let down = [];
+
 /** @type {(kind: string) => string} */
 const label = (kind) => LABELS[kind] ?? kind.replace("partitions_", "").replaceAll("_", " ");
 
@@ -119,6 +125,7 @@ const problemItem = ({ message, advice, topics }) =>
 export function drawHealth(overview, check) {
   ({ isLastKnown } = overview);
   check.consoles.forEach((it) => it.node !== overview.node && consoles.set(it.node, it));
+  down = check.problems.filter((it) => DOWN.includes(it.kind)).flatMap((it) => it.nodes);
   const old = "Leaders, replicas and settings are the last known ones, and may be out of date.";
   note("last-known", isLastKnown && `This node is not in contact with a controller. ${old}`);
   show("consoles");
@@ -139,7 +146,12 @@ export function drawSilence(error) {
   note("warning", `The figures below are old. The console keeps trying (${error.message}).`);
   note("last-known", null);
   const item = ({ node, url, onlyOn }) =>
-    span("", html("a", { href: url + location.hash }, `Node ${node}`), onlyOn && ` (only on ${onlyOn})`);
+    span(
+      "",
+      html("a", { href: url + location.hash }, `Node ${node}`),
+      onlyOn && ` (only on ${onlyOn})`,
+      down.includes(node) && " (was down)",
+    );
   const items = [...consoles.values()].map(item);
   show("consoles", items.length > 0 ? ["Open another node's console:", items] : null);
 }
