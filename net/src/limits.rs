@@ -31,8 +31,12 @@ const _: () = assert!(NODE_ID_STEP.checked_mul(NODES_PER_HOST_MAX as i32).is_som
 /// Partitions that one request asks their owners about at a time, off the hot path.
 pub(crate) const PARTITIONS_ASKED_AT_ONCE: usize = 64;
 
-/// Topics of one request that a node of a cluster creates, grows or deletes at a time.
+/// Topics of one request that a node creates, grows, alters or deletes at a time.
 pub(crate) const TOPICS_CHANGED_AT_ONCE: usize = 32;
+
+/// The same for all requests to a node, beside one for each request. It is half of the metadata
+/// writer's queue. The shards divide it, but each gets at least [`TOPICS_CHANGED_AT_ONCE`].
+pub(crate) const TOPICS_CHANGED_PER_NODE: usize = 512;
 
 /// How long the heartbeat of a streams group waits for its internal topics to be created.
 pub(crate) const STREAMS_TOPIC_CREATION_WAIT_MS: i32 = 3_000;

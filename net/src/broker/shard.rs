@@ -259,6 +259,7 @@ fn broker_of(plan: &Plan, shard: Shard<RealEnv>, recorder: Rc<Recorder>) -> Brok
     let slots = session_slots(config, shard.count());
     let sessions = Sessions::new(shard.id(), shard.count(), slots).scaled(scale);
     let responses = Pool::new(scale.apply(limits::ANSWER_BUDGET_BYTES));
+    let changes = limits::TOPICS_CHANGED_PER_NODE / usize::from(shard.count());
     Broker {
         started_ns: shard.env().monotonic_ns(),
         responses: ResponseBudgets::new(shard.pool()),
@@ -275,6 +276,7 @@ fn broker_of(plan: &Plan, shard: Shard<RealEnv>, recorder: Rc<Recorder>) -> Brok
         share_downloads: DownloadBudget::new(scale.apply(limits::SHARE_DOWNLOAD_BYTES_PER_SHARD)),
         watch_budget: WatchBudget::new(scale.apply(limits::WATCH_BYTES_PER_SHARD)),
         describing: Semaphore::new(1),
+        changing: Semaphore::new(changes.max(limits::TOPICS_CHANGED_AT_ONCE)),
         wide_responses: Default::default(),
         deleting: Semaphore::new(limits::DELETING_PER_SHARD),
         sessions: RefCell::new(sessions),

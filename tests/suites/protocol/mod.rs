@@ -8,6 +8,7 @@ mod first_use;
 mod hostile;
 mod http_client;
 mod large_batches;
+mod long_changes;
 mod many_producers;
 mod native_client;
 mod overload;

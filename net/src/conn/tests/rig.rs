@@ -120,6 +120,7 @@ async fn broker(context: ShardContext<Message>, start: Start) -> Broker {
         share_downloads: millrace_engine::shard::DownloadBudget::new(usize::MAX),
         watch_budget: crate::session::watch::WatchBudget::new(usize::MAX),
         describing: Semaphore::new(1),
+        changing: Semaphore::new(1),
         wide_responses: Default::default(),
         deleting: Semaphore::new(limits::DELETING_PER_SHARD),
         sessions: RefCell::new(Sessions::new(ShardId(0), 1, 1)),

@@ -26,12 +26,12 @@ use crate::{
 };
 
 pub(in crate::handler) async fn alter_configs(
-    Context { broker, peer, .. }: Context<'_>,
+    Context { broker, peer, quota, .. }: Context<'_>,
     request: AlterConfigsRequest,
 ) -> AlterConfigsResponse {
     let key = |it: &AlterConfigsResource| (it.resource_type, it.resource_name.clone());
     let replace = async |it: &_| replace(broker, peer, it, request.validate_only).await;
-    let altered = alter_each(&request.resources, key, replace).await;
+    let altered = alter_each(broker, quota, &request.resources, key, replace).await;
     filled!(AlterConfigsResponse { responses: answers!(AlterConfigsResourceResponse, altered) })
 }
 

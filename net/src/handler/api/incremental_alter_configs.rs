@@ -13,8 +13,12 @@ use super::{
 };
 use crate::{
     handler::shared::{
-        Broker, Context, duplicates::repeated, errors::code_of_refusal, filled,
-        metadata_commands::submit,
+        Broker, Context,
+        duplicates::repeated,
+        errors::code_of_refusal,
+        filled,
+        metadata_commands::{change_each, submit},
+        quota_charge::QuotaCharge,
     },
     wire::{
         ErrorCode,
@@ -49,12 +53,12 @@ macro_rules! answers {
 pub(in crate::handler) use answers;
 
 pub(in crate::handler) async fn incremental_alter_configs(
-    Context { broker, .. }: Context<'_>,
+    Context { broker, quota, .. }: Context<'_>,
     request: IncrementalAlterConfigsRequest,
 ) -> IncrementalAlterConfigsResponse {
     let key = |it: &AlterConfigsResource| (it.resource_type, it.resource_name.clone());
     let alter = async |it: &_| alter(broker, it, request.validate_only).await;
-    let altered = alter_each(&request.resources, key, alter).await;
+    let altered = alter_each(broker, quota, &request.resources, key, alter).await;
     filled!(IncrementalAlterConfigsResponse {
         responses: answers!(AlterConfigsResourceResponse, altered)
     })
@@ -68,23 +72,28 @@ pub(in crate::handler) struct Altered {
     pub(in crate::handler) message: Option<StrBytes>,
 }
 
-/// Calls `alter` for one of `resources` after the other, which `key` names by type and name, and
+/// Calls `alter` for each of `resources`, which `key` names by type and name, and
 /// refuses those that are named more than once. Returns the outcomes in order.
 pub(in crate::handler) async fn alter_each<R>(
+    broker: &Broker,
+    quota: &QuotaCharge,
     resources: &[R],
     key: impl Fn(&R) -> (i8, StrBytes),
     alter: impl AsyncFn(&R) -> Result<(), Refused>,
 ) -> impl Iterator<Item = Altered> {
     let keys: Vec<_> = resources.iter().map(key).collect();
     let twice = repeated(keys.iter().map(|(kind, name)| (*kind, &**name)));
-    let mut outcomes = Vec::with_capacity(resources.len());
-    for (resource, (kind, name)) in resources.iter().zip(&keys) {
-        outcomes.push(if twice.contains(&(*kind, &**name)) {
-            Err(invalid("Each resource must appear at most once."))
-        } else {
-            alter(resource).await
-        });
-    }
+    let alter = &alter;
+    let alter_once = |(resource, (kind, name)): (_, &(i8, StrBytes))| {
+        let is_repeated = twice.contains(&(*kind, &**name));
+        async move {
+            match is_repeated {
+                true => Err(invalid("Each resource must appear at most once.")),
+                false => alter(resource).await,
+            }
+        }
+    };
+    let outcomes = change_each(broker, quota, resources.iter().zip(&keys), alter_once).await;
     keys.into_iter().zip(outcomes).map(|((resource_type, resource_name), outcome)| {
         let (error, message) = match outcome {
             Ok(()) => (ErrorCode::None, None),

@@ -74,6 +74,8 @@ pub(crate) struct Broker {
     /// One permit for building a large response about settings or groups. Nothing accounts for its
     /// memory until it is encoded.
     pub(crate) describing: Semaphore,
+    /// Bounds the metadata commands that this shard's requests queue beyond one each.
+    pub(crate) changing: Semaphore,
     /// Bounds the wide responses that are being built or encoded.
     pub(crate) wide_responses: WideResponses,
     /// Limits the partitions on which DeleteRecords runs at a time.

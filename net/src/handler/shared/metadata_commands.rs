@@ -5,6 +5,7 @@ use std::{sync::atomic::Ordering, time::Duration};
 use millrace_engine::{
     io::{Clock, oneshot, race},
     meta::{Command, Feature, FeatureUpdate, Outcome, Refusal, UpgradeType, writer::Submission},
+    shard::semaphore::Semaphore,
     types::MirrorChange,
 };
 
@@ -94,19 +95,29 @@ pub(in crate::handler) async fn change_mirrors(
     in_time(carried, applied, broker.shard.env().sleep(deadline.left(broker))).await.map(drop)
 }
 
-/// Runs `change` for each topic of a request, and returns the results in that order.
+/// Runs `change` for each topic or other resource of a request, and returns the results in that
+/// order.
 ///
-/// In a cluster every commit costs a round trip and a flush on the quorum, so several topics share
-/// one. A mutation quota must be charged for one topic before it is checked for the next.
+/// Every commit costs an fsync, so several changes share one. A mutation quota must be charged for
+/// one topic before it is checked for the next.
 pub(in crate::handler) async fn change_each<T, F: Future>(
     broker: &Broker,
     quota: &QuotaCharge,
     topics: impl IntoIterator<Item = T>,
     change: impl FnMut(T) -> F,
 ) -> Vec<F::Output> {
-    let may_overlap = broker.image().is_replicated() && !quota.mutations.has_quota();
-    let at_once = if may_overlap { TOPICS_CHANGED_AT_ONCE } else { 1 };
-    in_order(topics.into_iter().map(change), at_once).await
+    let at_once = if quota.mutations.has_quota() { 1 } else { TOPICS_CHANGED_AT_ONCE };
+    // A request can always queue one command. The others need a permit of the shard, so that a few
+    // long requests cannot fill the writer's queue.
+    let own = &Semaphore::new(1);
+    let changes = topics.into_iter().map(change).map(async |change| {
+        let _permit = match broker.changing.try_acquire(1) {
+            Some(permit) => permit,
+            None => own.acquire(1).await,
+        };
+        change.await
+    });
+    in_order(changes, at_once).await
 }
 
 /// What `carried` comes to once `applied` completes for the version that it rests on, unless `end`
