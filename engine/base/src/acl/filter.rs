@@ -39,7 +39,8 @@ impl Filter {
             && !matches!(self.pattern, PatternFilter::Only(wanted) if wanted != pattern)
     }
 
-    pub(super) fn matches_entry(&self, entry: &Entry) -> bool {
+    /// Whether an ACL of a selected resource pattern is selected.
+    pub fn matches_entry(&self, entry: &Entry) -> bool {
         self.principal.as_deref().is_none_or(|wanted| wanted == &*entry.principal)
             && self.host.as_deref().is_none_or(|wanted| wanted == &*entry.host)
             && self.operation.is_none_or(|wanted| wanted == entry.operation)

@@ -111,7 +111,8 @@ impl Acls {
         self.candidates(filter).map(|(.., (_, entries))| entries.len()).sum()
     }
 
-    fn candidates<'a>(
+    /// The resource patterns that `filter` selects, each with all its entries.
+    pub fn candidates<'a>(
         &'a self,
         filter: &'a Filter,
     ) -> impl Iterator<Item = (ResourceType, PatternType, Row<'a>)> + 'a {

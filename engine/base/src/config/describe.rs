@@ -76,7 +76,33 @@ impl TopicConfig {
         broker: &BrokerConfig,
         overrides: &Overrides,
     ) -> Result<Vec<Entry>, ConfigError> {
-        TOPIC_DEFINITIONS.iter().map(|it| topic_entry(broker, overrides, it)).collect()
+        let defaults = TopicDefaults::of(broker);
+        Ok(defaults.with(overrides)?.into_iter().map(Cow::into_owned).collect())
+    }
+}
+
+/// The settings of a topic without overrides. A request about many topics resolves them once.
+pub struct TopicDefaults(Vec<Entry>);
+
+impl TopicDefaults {
+    /// Resolves them from the settings of `broker`.
+    pub fn of(broker: &BrokerConfig) -> Self {
+        Self(TOPIC_DEFINITIONS.iter().map(|it| topic_default(broker, it)).collect())
+    }
+
+    /// As [`TopicConfig::describe`].
+    pub fn with(&self, overrides: &Overrides) -> Result<Vec<Cow<'_, Entry>>, ConfigError> {
+        let mut entries: Vec<_> = self.0.iter().map(Cow::Borrowed).collect();
+        for (name, text) in overrides {
+            let Ok(at) = self.0.binary_search_by(|it| (*it.name).cmp(name)) else { continue };
+            let entry = entries[at].to_mut();
+            entry.value = Some(check(&TOPIC_DEFINITIONS[at], text)?.to_string());
+            entry.source = EntrySource::DynamicTopic;
+            let Entry { name, value, source, synonyms, .. } = entry;
+            let own = EntrySynonym { name: name.clone(), value: value.clone(), source: *source };
+            synonyms.insert(0, own);
+        }
+        Ok(entries)
     }
 }
 
@@ -202,34 +228,20 @@ fn synonyms_of(name: &str) -> &'static [Synonym] {
         .unwrap_or_default()
 }
 
-fn topic_entry(
-    broker: &BrokerConfig,
-    overrides: &Overrides,
-    definition: &'static Definition,
-) -> Result<Entry, ConfigError> {
-    let name = definition.name;
-    let mut synonyms = match definition.synonyms.first() {
+fn topic_default(broker: &BrokerConfig, definition: &'static Definition) -> Entry {
+    let synonyms = match definition.synonyms.first() {
         Some(first) => broker.broker_synonyms(definition.synonyms, first.name),
         None => Vec::new(),
     };
-    let value = match overrides.get(name) {
-        Some(text) => {
-            let value = check(definition, text)?.to_string();
-            let (name, source) = (name.into(), EntrySource::DynamicTopic);
-            synonyms.insert(0, EntrySynonym { name, value: Some(value.clone()), source });
-            value
-        }
-        None => fallback(definition, broker.given_texts())?.to_string(),
-    };
-    let source = synonyms.first().map_or(EntrySource::Default, |strongest| strongest.source);
-    Ok(Entry {
-        name: name.into(),
-        value: Some(value),
-        source,
+    let value = fallback(definition, broker.given_texts()).expect("a broker's defaults are valid");
+    Entry {
+        name: definition.name.into(),
+        value: Some(value.to_string()),
+        source: synonyms.first().map_or(EntrySource::Default, |strongest| strongest.source),
         read_only: false,
         sensitive: false,
         synonyms,
         value_type: definition.rule.value_type(),
         doc: definition.doc,
-    })
+    }
 }

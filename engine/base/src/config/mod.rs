@@ -79,7 +79,7 @@ pub use self::{
     connections::ConnectionLimits,
     cpu_list::CpuList,
     definition::{Definition, Rule, Synonym, Usage, Value, ValueType},
-    describe::{Entry, EntrySource, EntrySynonym},
+    describe::{Entry, EntrySource, EntrySynonym, TopicDefaults},
     dynamic::{Update, ignored_change, update_of},
     dynamic_layer::DynamicSettings,
     expiry::{Expiry, ExpiryDefaults, ExpiryFloor, NEVER},

@@ -25,8 +25,13 @@ pub trait Sink: Sized {
     fn put(&mut self, bytes: &[u8]);
     /// Adds payload without copying it.
     fn link(&mut self, payload: &Chain);
-    /// Writes `length` bytes that `make` would return; a counter does not ask for them.
-    fn put_made(&mut self, length: usize, make: impl FnOnce() -> Result<Bytes, EncodeError>);
+    /// Writes the `_length` bytes that `make` would return; a counter does not ask for them.
+    fn put_made(&mut self, _length: usize, make: impl FnOnce() -> Result<Bytes, EncodeError>) {
+        match make() {
+            Ok(bytes) => self.put(&bytes),
+            Err(error) => self.fail(error),
+        }
+    }
     /// Marks the frame as failed; only the first error counts.
     fn fail(&mut self, error: EncodeError);
     /// Whether strings and arrays are compact and structs end in tagged fields (KIP-482).
@@ -66,19 +71,14 @@ pub trait Sink: Sized {
 
     /// An unsigned variable-length integer.
     fn uvarint(&mut self, mut value: u32) {
-        let mut bytes = [0; 5];
-        let mut count = 0;
-        for byte in &mut bytes {
-            count += 1;
+        loop {
             let [.., low] = value.to_be_bytes();
             value >>= 7;
-            *byte = low & 0x7f;
+            self.put(&[if value == 0 { low } else { low | 0x80 }]);
             if value == 0 {
-                break;
+                return;
             }
-            *byte |= 0x80;
         }
-        self.put(bytes.get(..count).unwrap_or(&bytes));
     }
 
     /// A length in the compact form; `None` is null.
@@ -322,13 +322,6 @@ impl Sink for Encoder {
         self.end_run();
         for slice in payload.slices() {
             self.chain.push(slice.clone());
-        }
-    }
-
-    fn put_made(&mut self, _: usize, make: impl FnOnce() -> Result<Bytes, EncodeError>) {
-        match make() {
-            Ok(bytes) => self.put(&bytes),
-            Err(error) => self.fail(error),
         }
     }
 

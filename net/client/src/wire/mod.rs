@@ -3,7 +3,7 @@
 //! Owns every byte rule of the protocol and Kafka's error codes. Sans-I/O: no socket, no clock, no
 //! task. Knows neither what a request does nor who may send it. Produce, Fetch and ApiVersions are
 //! written by hand and borrow from the received [`Chain`](millrace_base::io::buf::Chain); the
-//! rest comes through [`typed`].
+//! rest comes through [`typed`], but for the entries of some long lists in an [`EncodedList`].
 //!
 //! Invariant: no input panics, and none makes memory grow with a number it merely claims. A decoded
 //! value was walked to its end before the caller sees it, so its iterators cannot fail. Any
@@ -18,6 +18,7 @@ pub mod election_wait;
 mod encoded_list;
 mod encoder;
 mod endpoint;
+mod entries;
 mod error;
 mod error_code;
 mod error_fields;
@@ -50,6 +51,7 @@ pub use cursor::Cursor;
 pub use encoded_list::EncodedList;
 pub use encoder::{Encoder, Sink};
 pub use endpoint::{LeaderIdAndEpoch, NodeEndpoint};
+pub use entries::{PartitionEntry, SettingEntry};
 pub use error::{DecodeError, EncodeError};
 pub use error_code::ErrorCode;
 pub use error_fields::ErrorCodes;

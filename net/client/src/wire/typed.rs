@@ -188,6 +188,17 @@ pub(super) fn to_bytes(value: &dyn Encodable, version: i16) -> Result<BytesMut, 
     Ok(bytes)
 }
 
+/// Ends a struct with these tagged fields.
+pub(super) fn write_tags(out: &mut impl Sink, tags: &TaggedFields) {
+    let small = |count: usize| u32::try_from(count).expect("our own tagged fields are short");
+    out.tag_count(small(tags.iter().count()));
+    for field in tags.iter() {
+        out.uvarint(field.tag());
+        out.uvarint(small(field.data().len()));
+        out.put(field.data());
+    }
+}
+
 fn encode_error(error: &kafka_wire_core::EncodeError) -> EncodeError {
     use kafka_wire_core::EncodeError as Theirs;
     match error {

@@ -16,7 +16,7 @@ use crate::{
         Broker, Context, errors::code_of_refusal, filled, metadata_commands::submit,
     },
     wire::{
-        ErrorCode,
+        EncodedList, ErrorCode,
         typed::{
             StrBytes,
             create_acls::{AclCreation, AclCreationResult, CreateAclsRequest, CreateAclsResponse},
@@ -24,9 +24,7 @@ use crate::{
                 DeleteAclsFilter, DeleteAclsFilterResult, DeleteAclsMatchingAcl, DeleteAclsRequest,
                 DeleteAclsResponse,
             },
-            describe_acls::{
-                AclDescription, DescribeAclsRequest, DescribeAclsResource, DescribeAclsResponse,
-            },
+            describe_acls::{DescribeAclsRequest, DescribeAclsResponse},
         },
     },
 };
@@ -163,9 +161,9 @@ fn deleted(acl: &Acl) -> DeleteAclsMatchingAcl {
 }
 
 pub(in crate::handler) async fn describe_acls(
-    Context { broker, .. }: Context<'_>,
+    Context { broker, version, .. }: Context<'_>,
     request: DescribeAclsRequest,
-) -> DescribeAclsResponse {
+) -> EncodedList<DescribeAclsResponse> {
     let filter = filled!(DeleteAclsFilter {
         resource_type_filter: request.resource_type_filter,
         resource_name_filter: request.resource_name_filter,
@@ -175,33 +173,25 @@ pub(in crate::handler) async fn describe_acls(
         operation: request.operation,
         permission_type: request.permission_type,
     });
-    match require_authorizer(broker).and_then(|()| filter_of(&filter)) {
-        Ok(filter) => {
-            let acls: Vec<_> = broker.image().acls().matching(&filter).collect();
-            let patterns =
-                acls.chunk_by(|a, b| (a.kind, a.pattern, &a.name) == (b.kind, b.pattern, &b.name));
-            filled!(DescribeAclsResponse { resources: patterns.map(described).collect() })
-        }
+    let filter = match require_authorizer(broker).and_then(|()| filter_of(&filter)) {
+        Ok(filter) => filter,
         Err((error, text)) => {
-            filled!(DescribeAclsResponse { error_code: error.code(), error_message: Some(text) })
+            let head = filled!(DescribeAclsResponse {
+                error_code: error.code(),
+                error_message: Some(text)
+            });
+            return EncodedList::new(head, version);
         }
+    };
+    let mut response = EncodedList::new(DescribeAclsResponse::default(), version);
+    for (kind, pattern, (name, entries)) in broker.image().acls().candidates(&filter) {
+        let entries = entries.iter().filter(|entry| filter.matches_entry(entry));
+        let count @ 1.. = entries.clone().count() else { continue };
+        response.begin_pattern(kind.code(), name, pattern.code(), count);
+        for Entry { principal, host, operation, permission } in entries {
+            response.add_acl(principal, host, operation.code(), permission.code());
+        }
+        response.end_entry();
     }
-}
-
-/// The ACLs of one pattern; there is at least one.
-fn described(acls: &[Acl]) -> DescribeAclsResource {
-    let entries = acls.iter().map(|Acl { entry, .. }| {
-        filled!(AclDescription {
-            principal: (&*entry.principal).into(),
-            host: (&*entry.host).into(),
-            operation: entry.operation.code(),
-            permission_type: entry.permission.code(),
-        })
-    });
-    filled!(DescribeAclsResource {
-        resource_type: acls[0].kind.code(),
-        resource_name: (&*acls[0].name).into(),
-        pattern_type: acls[0].pattern.code(),
-        acls: entries.collect(),
-    })
+    response
 }

@@ -1,7 +1,7 @@
 //! CreateTopics (key 19) and CreatePartitions (key 37).
 
 use millrace_engine::{
-    config::{Entry, TopicConfig},
+    config::{Entry, TopicDefaults},
     io::Spawn,
     meta::{Command, NewTopic, Outcome},
     types::lean::LeanCollect,
@@ -129,12 +129,13 @@ async fn add_settings(
     let is_long = asked.len() >= DESCRIBED_AT_A_TIME;
     let _turn = if is_long { Some(broker.describing.acquire(1).await) } else { None };
     let mut room_bytes = DESCRIBED_BYTES_MAX;
+    let defaults = TopicDefaults::of(broker.image().config());
     let made = answers.iter_mut().zip(asked).filter(|(answer, _)| answer.error_code == 0);
     for (before, (answer, topic)) in made.enumerate() {
         if before > 0 && before.is_multiple_of(DESCRIBED_AT_A_TIME) {
             broker.shard.env().yield_now().await;
         }
-        answer.configs = created_configs(broker, topic, &mut room_bytes);
+        answer.configs = created_configs(&defaults, topic, &mut room_bytes);
         if answer.configs.is_none() {
             // Without it Kafka's client takes the null for a list.
             answer.topic_config_error_code = ErrorCode::InvalidRequest.code();
@@ -145,20 +146,18 @@ async fn add_settings(
 /// The settings of a topic that was made as asked for, taken from `room_bytes`; `None` from the
 /// first on that finds too little.
 fn created_configs(
-    broker: &Broker,
+    defaults: &TopicDefaults,
     topic: &CreatableTopic,
     room_bytes: &mut usize,
 ) -> Option<Vec<CreatableTopicConfigs>> {
     if *room_bytes == 0 {
         return None;
     }
-    let image = broker.image();
     let given = topic.configs.iter();
     let overrides =
         given.filter_map(|it| Some((it.name.to_string(), it.value.as_ref()?.to_string())));
-    let entries =
-        TopicConfig::describe(image.config(), &overrides.collect_map()).unwrap_or_default();
-    let configs: Vec<_> = entries.iter().map(created_config).collect();
+    let entries = defaults.with(&overrides.collect_map()).unwrap_or_default();
+    let configs: Vec<_> = entries.iter().map(|it| created_config(it)).collect();
     let left_bytes = room_bytes.checked_sub(configs.iter().map(held_bytes).sum());
     *room_bytes = left_bytes.unwrap_or(0);
     left_bytes.map(|_| configs)

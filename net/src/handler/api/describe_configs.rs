@@ -1,13 +1,13 @@
 //! DescribeConfigs (key 32): the settings of topics, brokers, broker loggers, groups and client
 //! metrics subscriptions.
 
-use std::collections::HashSet;
+use std::{borrow::Cow, cell::OnceCell, collections::HashSet};
 
 use millrace_engine::{
     config::{
-        Entry, EntrySource, GroupSettings, MetricsSubscription, Overrides, TopicConfig, ValueType,
+        Entry, EntrySource, GroupSettings, MetricsSubscription, Overrides, TopicDefaults, ValueType,
     },
-    meta::{DEFAULT_REPLICATION_FACTOR, check_topic_name},
+    meta::{DEFAULT_REPLICATION_FACTOR, Image, check_topic_name},
     types::NodeId,
 };
 
@@ -16,12 +16,12 @@ use crate::{
     handler::shared::{Broker, Context, Steps, filled},
     limits::{DESCRIBED_AT_A_TIME, DESCRIBED_BYTES_MAX, MESSAGE_CHARS},
     wire::{
-        EncodedList, ErrorCode,
+        EncodedList, ErrorCode, SettingEntry,
         typed::{
             StrBytes,
             describe_configs::{
-                DescribeConfigsRequest, DescribeConfigsResource, DescribeConfigsResourceResult,
-                DescribeConfigsResponse, DescribeConfigsResult, DescribeConfigsSynonym,
+                DescribeConfigsRequest, DescribeConfigsResource, DescribeConfigsResponse,
+                DescribeConfigsResult,
             },
         },
     },
@@ -44,7 +44,7 @@ pub(in crate::handler) const GROUP: i8 = 32;
 /// The part of a full response that is left for the errors of the resources that do not fit.
 const RESERVED_BYTES: usize = 8 << 20;
 
-/// All settings of a topic are resolved however few are wanted, which counts as this many entries.
+/// Finding the settings of a resource counts as this many entries, however few are wanted.
 const ENTRIES_PER_RESOURCE: usize = 32;
 
 pub(in crate::handler) async fn describe_configs(
@@ -58,53 +58,65 @@ pub(in crate::handler) async fn describe_configs(
     let mut results = EncodedList::new(DescribeConfigsResponse::default(), version);
     let mut seen = HashSet::new();
     let mut steps = Steps::new(broker.shard.env());
+    let image = broker.image();
+    let defaults = OnceCell::new();
     for resource in &request.resources {
         // Each question is answered, those for other settings of the same resource too; the same
         // one again would only make the answer longer.
         let question = (resource.resource_type, &*resource.resource_name);
-        if seen.insert((question, resource.configuration_keys.as_deref())) {
-            let is_full = results.bytes() >= DESCRIBED_BYTES_MAX - RESERVED_BYTES;
-            let result = describe_resource(broker, &request, resource, is_full);
-            results.push(&result, result.error_code);
-            if is_long {
-                steps.count(ENTRIES_PER_RESOURCE + result.configs.len()).await;
+        if !seen.insert((question, resource.configuration_keys.as_deref())) {
+            continue;
+        }
+        let entries = match results.bytes() >= DESCRIBED_BYTES_MAX - RESERVED_BYTES {
+            true => {
+                Err(invalid("The response would be too large; request fewer resources at a time."))
             }
+            false => wanted_entries(broker, &image, &defaults, resource),
+        };
+        match &entries {
+            Ok(entries) => describe(&mut results, &request, question, entries),
+            Err((error, text)) => {
+                let result = filled!(DescribeConfigsResult {
+                    resource_type: resource.resource_type,
+                    resource_name: resource.resource_name.clone(),
+                    error_code: error.code(),
+                    error_message: Some(shortened(text)),
+                });
+                results.push(&result, result.error_code);
+            }
+        }
+        if is_long {
+            steps.count(ENTRIES_PER_RESOURCE + entries.map_or(0, |it| it.len())).await;
         }
     }
     results
 }
 
-/// The settings of one resource, or an error if the response `is_full`.
-fn describe_resource(
+/// The settings of a resource that the request names.
+fn wanted_entries<'a>(
     broker: &Broker,
-    request: &DescribeConfigsRequest,
+    image: &Image,
+    defaults: &'a OnceCell<TopicDefaults>,
     resource: &DescribeConfigsResource,
-    is_full: bool,
-) -> DescribeConfigsResult {
-    let mut result = filled!(DescribeConfigsResult {
-        resource_type: resource.resource_type,
-        resource_name: resource.resource_name.clone(),
-    });
+) -> Result<Vec<Cow<'a, Entry>>, Refused> {
     // A null list of names asks for all; so does an empty one of Kafka's older clients.
     let names = resource.configuration_keys.iter().flatten();
     let names: HashSet<&str> = names.map(|name| &**name).collect();
     let is_wanted = |name: &str| names.is_empty() || names.contains(name);
-    let entries = match is_full {
-        true => Err(invalid("The response would be too large; request fewer resources at a time.")),
-        false => entries_of(broker, resource, &is_wanted),
+    let mut entries = if resource.resource_type == TOPIC {
+        let name = &*resource.resource_name;
+        check_topic_name(name).map_err(|text| (ErrorCode::InvalidTopicException, text))?;
+        let unknown =
+            || (ErrorCode::UnknownTopicOrPartition, format!("Topic {name} does not exist."));
+        let topic = image.topic(name).ok_or_else(unknown)?;
+        let entries =
+            defaults.get_or_init(|| TopicDefaults::of(image.config())).with(&topic.overrides);
+        entries.map_err(|error| (ErrorCode::InvalidConfig, error.to_string()))?
+    } else {
+        entries_of(broker, image, resource, &is_wanted)?.into_iter().map(Cow::Owned).collect()
     };
-    match entries {
-        Ok(entries) => {
-            let wanted = entries.iter().filter(|entry| is_wanted(&entry.name));
-            result.configs =
-                wanted.map(|entry| describe(request, resource.resource_type, entry)).collect();
-        }
-        Err((error, text)) => {
-            result.error_code = error.code();
-            result.error_message = Some(shortened(&text));
-        }
-    }
-    result
+    entries.retain(|entry| is_wanted(&entry.name));
+    Ok(entries)
 }
 
 /// A line for the client. It may repeat what the client sent, and older versions of the protocol
@@ -113,25 +125,17 @@ pub(in crate::handler) fn shortened(text: &str) -> StrBytes {
     text.char_indices().nth(MESSAGE_CHARS).map_or(text, |(end, _)| &text[..end]).into()
 }
 
-/// The settings of a resource; of a broker, which has hundreds, those alone that are wanted.
+/// The settings of a resource other than a topic. A broker has hundreds, so only its wanted ones
+/// are resolved.
 fn entries_of(
     broker: &Broker,
+    image: &Image,
     resource: &DescribeConfigsResource,
     is_wanted: &impl Fn(&str) -> bool,
 ) -> Result<Vec<Entry>, Refused> {
     let name = &*resource.resource_name;
-    let image = broker.image();
     let config = image.config();
     match resource.resource_type {
-        TOPIC => {
-            check_topic_name(name).map_err(|text| (ErrorCode::InvalidTopicException, text))?;
-            let topic = image.topic(name).ok_or_else(|| {
-                let unknown = ErrorCode::UnknownTopicOrPartition;
-                (unknown, format!("Topic {name} does not exist."))
-            })?;
-            TopicConfig::describe(config, &topic.overrides)
-                .map_err(|error| (ErrorCode::InvalidConfig, error.to_string()))
-        }
         BROKER if name.is_empty() => Ok(config.describe_changed_for_all(is_wanted)),
         BROKER => host_of(broker, name).map(|host| {
             let mut entries = config.describe(host, is_wanted);
@@ -180,34 +184,33 @@ pub(in crate::handler) fn invalid(text: &str) -> Refused {
 }
 
 fn describe(
+    results: &mut EncodedList<DescribeConfigsResponse>,
     request: &DescribeConfigsRequest,
-    resource_type: i8,
-    entry: &Entry,
-) -> DescribeConfigsResourceResult {
+    (resource_type, name): (i8, &str),
+    entries: &[Cow<'_, Entry>],
+) {
     const CLIENT_METRICS_SOURCE: i8 = 7;
     let source_code = |source| match (resource_type, source) {
         (CLIENT_METRICS, EntrySource::Group) => CLIENT_METRICS_SOURCE,
         _ => source_code(source),
     };
-    let synonyms = entry.synonyms.iter().filter(|_| request.include_synonyms).map(|synonym| {
-        filled!(DescribeConfigsSynonym {
-            name: (&*synonym.name).into(),
-            value: synonym.value.as_deref().map(Into::into),
-            source: source_code(synonym.source),
-        })
-    });
-    filled!(DescribeConfigsResourceResult {
-        name: (&*entry.name).into(),
-        value: entry.value.as_deref().map(Into::into),
-        read_only: entry.read_only,
-        config_source: source_code(entry.source),
-        is_sensitive: entry.sensitive,
-        synonyms: synonyms.collect(),
-        config_type: type_code(entry.value_type),
-        documentation: Some(entry.doc)
-            .filter(|doc| request.include_documentation && !doc.is_empty())
-            .map(Into::into),
-    })
+    results.begin_resource(resource_type, name, entries.len());
+    for entry in entries {
+        let setting = SettingEntry {
+            name: &entry.name,
+            value: entry.value.as_deref(),
+            read_only: entry.read_only,
+            source: source_code(entry.source),
+            sensitive: entry.sensitive,
+            value_type: type_code(entry.value_type),
+            doc: Some(entry.doc).filter(|doc| request.include_documentation && !doc.is_empty()),
+        };
+        let synonyms = if request.include_synonyms { &entry.synonyms[..] } else { &[] };
+        let synonyms =
+            synonyms.iter().map(|it| (&*it.name, it.value.as_deref(), source_code(it.source)));
+        results.add_setting(&setting, synonyms);
+    }
+    results.end_entry();
 }
 
 /// The numbers of Kafka's config sources.

@@ -1,82 +1,64 @@
 //! DescribeTopicPartitions (key 75): topics sorted by name, in pages of partitions. The client
 //! resumes from the cursor in the response (KIP-966).
 
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, ops::Range};
 
 use millrace_engine::{
-    meta::{Image, PartitionState, Replicas, Topic, check_topic_name},
-    types::{NodeId, PartitionIndex, TopicPartition},
+    meta::{Image, Topic, check_topic_name},
+    types::{NodeId, PartitionIndex, TopicId, TopicPartition},
 };
 
 use crate::{
     handler::shared::{
-        Broker, Context, Guard, Operation, Peer, ResourceType, filled, internal_topics::is_internal,
+        Broker, Context, Guard, Operation, Peer, ResourceType, filled,
+        internal_topics::is_internal, permission::NOT_TOLD,
     },
     wire::{
-        ApiKey, ErrorCode, election_wait,
-        typed::{
-            describe_topic_partitions::{
-                DescribeTopicPartitionsRequest, DescribeTopicPartitionsResponse,
-                DescribeTopicPartitionsResponsePartition, DescribeTopicPartitionsResponseTopic,
-                response::Cursor,
-            },
-            uuid,
+        ApiKey, EncodedList, ErrorCode, PartitionEntry, election_wait,
+        typed::describe_topic_partitions::{
+            DescribeTopicPartitionsRequest, DescribeTopicPartitionsResponse, response::Cursor,
         },
     },
 };
 
 pub(in crate::handler) async fn describe_topic_partitions(
-    Context { broker, peer, .. }: Context<'_>,
+    Context { broker, peer, version, .. }: Context<'_>,
     request: DescribeTopicPartitionsRequest,
-) -> DescribeTopicPartitionsResponse {
-    let mut response = respond(broker, peer, &request);
-    if election_wait::TAG.is_in(&request.unknown_tagged_fields) {
-        response.topics.iter_mut().for_each(|topic| add_waits(broker, topic));
-    }
-    response
-}
-
-fn add_waits(broker: &Broker, described: &mut DescribeTopicPartitionsResponseTopic) {
-    let image = broker.image();
-    let topic = described.name.as_deref().and_then(|name| image.topic(name));
-    let Some((status, topic)) = broker.quorum.as_ref().zip(topic) else { return };
-    for it in described.partitions.iter_mut().filter(|it| it.leader_id < 0) {
-        let id = TopicPartition { topic: topic.id, partition: PartitionIndex(it.partition_index) };
-        if let Some(wait) = status.election_wait(id) {
-            it.unknown_tagged_fields = election_wait::encode(&wait);
-        }
-    }
-}
-
-fn respond(
-    broker: &Broker,
-    peer: &Peer,
-    request: &DescribeTopicPartitionsRequest,
-) -> DescribeTopicPartitionsResponse {
-    let Some(start) = Start::of(request) else { return refused(request) };
-    let most = broker.config.max_request_partition_size_limit;
-    let limit = usize::try_from(request.response_partition_limit).unwrap_or(0).clamp(1, most);
+) -> EncodedList<DescribeTopicPartitionsResponse> {
     let image = broker.image();
     let guard = Guard::new(&image, peer, ApiKey::DescribeTopicPartitions);
+    let mut page = Page {
+        broker,
+        peer,
+        image: &image,
+        guard,
+        tells_waits: election_wait::TAG.is_in(&request.unknown_tagged_fields),
+        entry: PartitionEntry::default(),
+        response: EncodedList::new(DescribeTopicPartitionsResponse::default(), version),
+    };
+    let names = request.topics.iter().map(|topic| topic.name.as_str());
+    let Some(start) = Start::of(&request) else {
+        // As in Kafka, each name gets the error, and nothing is described.
+        names.for_each(|name| page.refuse(name, ErrorCode::InvalidRequest));
+        return page.response;
+    };
+    let most = broker.config.max_request_partition_size_limit;
+    let limit = usize::try_from(request.response_partition_limit).unwrap_or(0).clamp(1, most);
     if request.topics.is_empty() {
-        let names = image.topics().map(|topic| &*topic.name).filter(|name| *name >= start.topic);
-        let visible = names.filter(|name| guard.sees_topic(name));
-        return page(broker, peer, &image, visible, start, limit);
+        let topics = image.topics().skip_while(|topic| &*topic.name < start.topic);
+        let visible = topics.filter(|topic| guard.sees_topic(&topic.name));
+        page.fill(visible.map(|topic| (&*topic.name, Some(&**topic))), start, limit);
+        return page.response;
     }
     // Each topic once, however often it is named.
-    let names = request.topics.iter().map(|topic| topic.name.as_str());
     let names: BTreeSet<&str> = names.filter(|name| *name >= start.topic).collect();
     let is_allowed =
         |name: &&str| guard.require(Operation::Describe, ResourceType::Topic.named(name)).is_ok();
     let (allowed, denied): (Vec<_>, Vec<_>) = names.into_iter().partition(is_allowed);
-    let mut response = page(broker, peer, &image, allowed.into_iter(), start, limit);
-    response.topics.extend(denied.into_iter().map(|name| {
-        filled!(DescribeTopicPartitionsResponseTopic {
-            error_code: ErrorCode::TopicAuthorizationFailed.code(),
-            name: Some(name.into())
-        })
-    }));
-    response
+    let topics = allowed.into_iter().map(|name| (name, image.topic(name).map(|topic| &**topic)));
+    page.fill(topics, start, limit);
+    denied.into_iter().for_each(|name| page.refuse(name, ErrorCode::TopicAuthorizationFailed));
+    page.response
 }
 
 /// Where an answer begins.
@@ -99,113 +81,79 @@ impl<'a> Start<'a> {
     }
 }
 
-/// Refuses a request as a whole, as Kafka does: an error for each name, and nothing else.
-fn refused(request: &DescribeTopicPartitionsRequest) -> DescribeTopicPartitionsResponse {
-    let topics = request.topics.iter().map(|topic| {
-        filled!(DescribeTopicPartitionsResponseTopic {
-            error_code: ErrorCode::InvalidRequest.code(),
-            name: Some(topic.name.clone()),
-        })
-    });
-    filled!(DescribeTopicPartitionsResponse { topics: topics.collect() })
+/// A response that is being built.
+struct Page<'a> {
+    broker: &'a Broker,
+    peer: &'a Peer,
+    image: &'a Image,
+    guard: Guard<'a>,
+    /// Whether the client has asked what the partitions without a leader wait for.
+    tells_waits: bool,
+    entry: PartitionEntry,
+    response: EncodedList<DescribeTopicPartitionsResponse>,
 }
 
-/// Describes `names`, which ascend, up to `limit` partitions, and says where to go on.
-fn page<'a>(
-    broker: &Broker,
-    peer: &Peer,
-    image: &Image,
-    names: impl Iterator<Item = &'a str>,
-    start: Start<'_>,
-    limit: usize,
-) -> DescribeTopicPartitionsResponse {
-    let mut response = DescribeTopicPartitionsResponse::default();
-    let mut left = limit;
-    for name in names {
-        if left == 0 {
-            response.next_cursor = Some(cursor(name, 0));
-            break;
+impl Page<'_> {
+    fn refuse(&mut self, name: &str, error: ErrorCode) {
+        self.response.begin_topic(error, (Some(name), TopicId::NONE), false, 0);
+        self.response.end_topic(NOT_TOLD);
+    }
+
+    /// Describes `topics`, whose names ascend, up to `left` partitions, and says where to go on.
+    fn fill<'t>(
+        &mut self,
+        topics: impl Iterator<Item = (&'t str, Option<&'t Topic>)>,
+        start: Start<'_>,
+        mut left: usize,
+    ) {
+        for (name, topic) in topics {
+            if left == 0 {
+                return self.response.set_cursor(cursor(name, 0));
+            }
+            let count = topic.map_or(0, |topic| topic.partitions.len());
+            let first = if name == start.topic { start.partition.min(count) } else { 0 };
+            let end = count.min(first + left);
+            left -= end - first;
+            match topic {
+                Some(topic) => self.begin_described(topic, first..end),
+                None => self.begin_missing(name),
+            }
+            self.response.end_topic(self.guard.operations(ResourceType::Topic.named(name), true));
+            if end < count {
+                return self.response.set_cursor(cursor(name, end));
+            }
         }
-        let Some(topic) = image.topic(name) else {
-            response.topics.push(missing(name));
-            continue;
+    }
+
+    /// As in Metadata, but a partition without a leader has no error, as in Kafka.
+    fn begin_described(&mut self, topic: &Topic, indexes: Range<usize>) {
+        let Self { broker, peer, image, tells_waits, ref mut entry, ref mut response, .. } = *self;
+        let is_internal = is_internal(&topic.name) || image.is_audit_log(topic);
+        let name = Some(&*topic.name);
+        response.begin_topic(ErrorCode::None, (name, topic.id), is_internal, indexes.len());
+        for (index, state) in (0..).zip(&topic.partitions).take(indexes.end).skip(indexes.start) {
+            let partition = TopicPartition { topic: topic.id, partition: PartitionIndex(index) };
+            broker.describe_partition((image, peer), partition, state, entry);
+            let id = |host: &NodeId| broker.replica_id(image, *host, partition);
+            entry.eligible = state.eligible.iter().map(id).collect();
+            entry.last_known_leader = state.last_known_leader().as_ref().map(id);
+            let status = broker.quorum.as_ref().filter(|_| tells_waits && entry.leader < 0);
+            let wait = status.and_then(|it| it.election_wait(partition));
+            entry.tags = wait.as_ref().map(election_wait::encode).unwrap_or_default();
+            response.add_partition(entry);
+        }
+    }
+
+    fn begin_missing(&mut self, name: &str) {
+        let error = match check_topic_name(name) {
+            Ok(()) => ErrorCode::UnknownTopicOrPartition,
+            Err(_) => ErrorCode::InvalidTopicException,
         };
-        let first = if name == start.topic { start.partition } else { 0 };
-        let end = topic.partitions.len().min(first.saturating_add(left));
-        let described = describe(broker, peer, topic, first, end);
-        left -= described.partitions.len();
-        response.topics.push(described);
-        if end < topic.partitions.len() {
-            response.next_cursor = Some(cursor(name, end));
-            break;
-        }
+        self.response.begin_topic(error, (Some(name), TopicId::NONE), is_internal(name), 0);
     }
-    let guard = Guard::new(image, peer, ApiKey::DescribeTopicPartitions);
-    for topic in &mut response.topics {
-        let resource = ResourceType::Topic.named(topic.name.as_deref().unwrap_or_default());
-        topic.topic_authorized_operations = guard.operations(resource, true);
-    }
-    response
 }
 
 fn cursor(topic: &str, partition: usize) -> Cursor {
     let partition = i32::try_from(partition).expect("a topic has few partitions");
     filled!(Cursor { topic_name: topic.into(), partition_index: partition })
-}
-
-/// The partitions from `first` on and before `end`, of which there are none where the client was
-/// further.
-fn describe(
-    broker: &Broker,
-    peer: &Peer,
-    topic: &Topic,
-    first: usize,
-    end: usize,
-) -> DescribeTopicPartitionsResponseTopic {
-    let states = (0..).zip(&topic.partitions).take(end).skip(first);
-    let partitions = states.map(|(index, state)| {
-        let partition = TopicPartition { topic: topic.id, partition: PartitionIndex(index) };
-        describe_partition(broker, peer, partition, state)
-    });
-    filled!(DescribeTopicPartitionsResponseTopic {
-        name: Some((&*topic.name).into()),
-        topic_id: uuid(topic.id),
-        is_internal: is_internal(&topic.name) || broker.image().is_audit_log(topic),
-        partitions: partitions.collect(),
-    })
-}
-
-/// As Metadata describes one, but for the error of a partition without a leader: here Kafka has
-/// none.
-fn describe_partition(
-    broker: &Broker,
-    peer: &Peer,
-    partition: TopicPartition,
-    state: &PartitionState,
-) -> DescribeTopicPartitionsResponsePartition {
-    let image = broker.image();
-    let id = |host: &NodeId| broker.replica_id(&image, *host, partition);
-    let ids = |hosts: &Replicas| hosts.iter().map(id).collect();
-    filled!(DescribeTopicPartitionsResponsePartition {
-        partition_index: partition.partition.0,
-        leader_id: broker.leader_id(&image, peer, partition, state),
-        leader_epoch: state.leader_epoch.0,
-        replica_nodes: ids(&state.replicas),
-        isr_nodes: ids(&state.isr),
-        eligible_leader_replicas: Some(ids(&state.eligible)),
-        last_known_elr: Some(state.last_known_leader().iter().map(id).collect()),
-        offline_replicas: broker.offline_replicas(&image, peer, partition, state),
-    })
-}
-
-fn missing(name: &str) -> DescribeTopicPartitionsResponseTopic {
-    let error = match check_topic_name(name) {
-        Ok(()) => ErrorCode::UnknownTopicOrPartition,
-        Err(_) => ErrorCode::InvalidTopicException,
-    };
-    filled!(DescribeTopicPartitionsResponseTopic {
-        error_code: error.code(),
-        name: Some(name.into()),
-        is_internal: is_internal(name),
-    })
 }

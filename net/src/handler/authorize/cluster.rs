@@ -7,6 +7,7 @@ use millrace_engine::{acl::CLUSTER_NAME, types::lean::LeanCollect};
 use super::{Check, Rule, Verdict, message, whole};
 use crate::{
     handler::shared::filled,
+    wire::EncodedList,
     wire::typed::{
         self,
         alter_client_quotas::{
@@ -27,6 +28,7 @@ use crate::{
         },
         create_acls::{AclCreationResult, CreateAclsRequest, CreateAclsResponse},
         delete_acls::{DeleteAclsFilterResult, DeleteAclsRequest, DeleteAclsResponse},
+        describe_acls::{DescribeAclsRequest, DescribeAclsResponse},
         describe_client_quotas::{DescribeClientQuotasRequest, DescribeClientQuotasResponse},
         describe_user_scram_credentials::{
             DescribeUserScramCredentialsRequest, DescribeUserScramCredentialsResponse,
@@ -67,7 +69,6 @@ one_error! {
     describe_cluster: DescribeClusterRequest, DescribeClusterResponse;
     describe_log_dirs: DescribeLogDirsRequest, DescribeLogDirsResponse;
     list_config_resources: ListConfigResourcesRequest, ListConfigResourcesResponse;
-    describe_acls: DescribeAclsRequest, DescribeAclsResponse, error_message;
     describe_quorum: DescribeQuorumRequest, DescribeQuorumResponse, error_message;
     list_partition_reassignments: ListPartitionReassignmentsRequest,
         ListPartitionReassignmentsResponse, error_message;
@@ -75,6 +76,16 @@ one_error! {
     unregister_broker: UnregisterBrokerRequest, UnregisterBrokerResponse, error_message;
     add_raft_voter: AddRaftVoterRequest, AddRaftVoterResponse, error_message;
     remove_raft_voter: RemoveRaftVoterRequest, RemoveRaftVoterResponse, error_message;
+}
+
+impl Rule<EncodedList<DescribeAclsResponse>> for DescribeAclsRequest {
+    fn screen(&mut self, check: &Check<'_>) -> Verdict<EncodedList<DescribeAclsResponse>> {
+        whole(check.row(CLUSTER_NAME), |error| {
+            let denial =
+                filled!(DescribeAclsResponse { error_code: error, error_message: Some(message()) });
+            EncodedList::new(denial, check.version)
+        })
+    }
 }
 
 impl Rule<CreateAclsResponse> for CreateAclsRequest {

@@ -6,7 +6,7 @@ use super::{Admitted, Check, Rule, Verdict, adding, message, split};
 use crate::{
     handler::shared::filled,
     wire::{
-        ErrorCode,
+        EncodedList, ErrorCode,
         typed::{
             Uuid,
             create_partitions::{
@@ -39,15 +39,15 @@ use crate::{
 };
 
 /// The handler asks the guard for each topic.
-impl Rule<MetadataResponse> for MetadataRequest {
-    fn screen(&mut self, _: &Check<'_>) -> Verdict<MetadataResponse> {
+impl Rule<EncodedList<MetadataResponse>> for MetadataRequest {
+    fn screen(&mut self, _: &Check<'_>) -> Verdict<EncodedList<MetadataResponse>> {
         Ok(Admitted::WHOLE)
     }
 }
 
 /// The handler asks the guard for each topic.
-impl Rule<DescribeTopicPartitionsResponse> for DescribeTopicPartitionsRequest {
-    fn screen(&mut self, _: &Check<'_>) -> Verdict<DescribeTopicPartitionsResponse> {
+impl Rule<EncodedList<DescribeTopicPartitionsResponse>> for DescribeTopicPartitionsRequest {
+    fn screen(&mut self, _: &Check<'_>) -> Verdict<EncodedList<DescribeTopicPartitionsResponse>> {
         Ok(Admitted::WHOLE)
     }
 }

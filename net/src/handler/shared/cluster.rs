@@ -14,7 +14,10 @@ use millrace_engine::{
 };
 
 use super::{Broker, Peer, leader_hints::NO_LEADER, nodes::id_at};
-use crate::limits::{NEW_BROKERS_WAIT, NODE_ID_STEP};
+use crate::{
+    limits::{NEW_BROKERS_WAIT, NODE_ID_STEP},
+    wire::PartitionEntry,
+};
 
 /// How often a held response checks whether the election has happened.
 pub(super) const HOLD_POLL: Duration = Duration::from_millis(2);
@@ -123,8 +126,8 @@ impl Broker {
         peer: &Peer,
         host: NodeId,
     ) -> bool {
-        let name = &self.nodes.first(peer.listener).at.listener;
         let has_it = |broker: &Registration| {
+            let name = &self.nodes.first(peer.listener).at.listener;
             broker.endpoints.iter().flatten().any(|endpoint| endpoint.listener == *name)
         };
         image.broker(host).is_some_and(|broker| !has_it(broker))
@@ -158,11 +161,11 @@ impl Broker {
         partition: TopicPartition,
     ) -> i32 {
         match image.broker(host) {
-            Some(broker) => {
+            Some(broker) if node_count(broker) > 1 => {
                 id_at(host, owner_in_cluster(partition, broker.shards).0 % node_count(broker))
             }
-            None if image.is_replicated() => host.0,
-            None => self.nodes.id_on(host, self.shard.owner(partition)),
+            None if !image.is_replicated() => self.nodes.id_on(host, self.shard.owner(partition)),
+            _ => host.0,
         }
     }
 
@@ -185,24 +188,29 @@ impl Broker {
         self.replica_id(image, state.leader, partition)
     }
 
-    /// The replicas on brokers that the client cannot use, and this node's if it did not open.
-    pub(in crate::handler) fn offline_replicas(
+    /// Fills the fields of `entry` that Metadata and DescribeTopicPartitions share, but for the
+    /// error. A replica is offline if the client cannot use its broker, or if it did not open here.
+    pub(in crate::handler) fn describe_partition(
         &self,
-        image: &Image,
-        peer: &Peer,
+        (image, peer): (&Image, &Peer),
         partition: TopicPartition,
         state: &PartitionState,
-    ) -> Vec<i32> {
+        entry: &mut PartitionEntry,
+    ) {
+        let id = |host: &NodeId| self.replica_id(image, *host, partition);
         let is_offline = |host: &&NodeId| {
             !self.is_available(image, peer, **host)
                 || (**host == image.node_id() && self.shard.is_offline(partition))
         };
-        state
-            .replicas
-            .iter()
-            .filter(is_offline)
-            .map(|it| self.replica_id(image, *it, partition))
-            .collect()
+        entry.index = partition.partition.0;
+        entry.leader = self.leader_id(image, peer, partition, state);
+        entry.leader_epoch = state.leader_epoch.0;
+        entry.replicas.clear();
+        entry.replicas.extend(state.replicas.iter().map(id));
+        entry.isr.clear();
+        entry.isr.extend(state.isr.iter().map(id));
+        entry.offline.clear();
+        entry.offline.extend(state.replicas.iter().filter(is_offline).map(id));
     }
 
     /// The host that a client means by the ID of a node, which may be a per-core one.

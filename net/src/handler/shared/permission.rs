@@ -22,7 +22,7 @@ pub enum Permission {
 }
 
 /// The authorized operations in a response that does not tell them.
-const NOT_TOLD: i32 = i32::MIN;
+pub(in crate::handler) const NOT_TOLD: i32 = i32::MIN;
 
 /// What the sender of one request may do.
 #[derive(Clone, Copy)]
