@@ -152,8 +152,10 @@ async fn remove_directory<E: Env>(volume: &Volume<E>, dir: &Path) -> io::Result<
         ignore_missing(permit.free(left_bytes, disk.remove_file(&path)).await)?;
     }
     ignore_missing(permit.free(0, disk.remove_dir(dir)).await)?;
+    // One sync covers all queued directories. Startup removes any that a power cut brings back.
+    let is_last = permit.is_last();
     drop(permit);
-    match dir.parent() {
+    match dir.parent().filter(|_| is_last) {
         Some(parent) => disk.sync_dir(parent).await,
         None => Ok(()),
     }

@@ -71,11 +71,12 @@ pub(in crate::shard) async fn is_begun<D: Disk>(disk: &D, dir: &Path) -> Result<
 pub(in crate::shard) async fn find<D: Disk>(disk: &D, dir: &Path) -> Result<Found> {
     let failed = |error| Error::from_io(&dir.display().to_string(), &error);
     // No look takes a descriptor, so absence shows though there is none.
-    let [metadata, moved] = disk.file_lengths([path_in(dir), dir.join(moved::FILE_NAME)]).await;
+    let paths = [path_in(dir), dir.join(moved::FILE_NAME), dir.to_owned()];
+    let [metadata, moved, directory] = disk.file_lengths(paths).await;
     match metadata {
         Ok(_) => {}
         Err(error) if error.kind() == ErrorKind::NotFound => {
-            return match disk.file_length(dir).await {
+            return match directory {
                 Ok(_) => Ok(Found::Unidentified),
                 Err(error) if error.kind() == ErrorKind::NotFound => Ok(Found::Nothing),
                 Err(error) => Err(failed(error)),

@@ -111,6 +111,11 @@ impl<'a, E: Env> ReclaimPermit<'a, E> {
         self
     }
 
+    /// Whether no other permit of its queue is held or awaited.
+    pub(crate) fn is_last(&self) -> bool {
+        self.queue.permits.get() == 1
+    }
+
     fn is_hurried(&self) -> bool {
         (self.is_urgent)() || self.volume.is_out_of_space()
     }
