@@ -209,7 +209,10 @@ pub(crate) const UNSEALED_SEGMENTS_MAX: usize = 8;
 /// Measured: a device takes half a millisecond to discard them, and answers no flush meanwhile.
 pub(crate) const RECLAIM_STEP_MIN_BYTES: u64 = 2 << 20;
 
-/// Bytes by which it shrinks at a time at most.
+/// The files other than segments that one step removes from a deleted partition's directory.
+pub(crate) const RECLAIM_SMALL_FILES_PER_STEP: usize = 8;
+
+/// Bytes by which a file shrinks at a time at most.
 pub(crate) const RECLAIM_STEP_MAX_BYTES: u64 = 64 << 20;
 
 /// Bytes that a volume frees in a second, where that keeps ahead of the writes. For file systems

@@ -144,6 +144,28 @@ pub trait Env: Clock + Entropy + Spawn + Clone + 'static {
     type Disk: Disk;
 }
 
+/// One step of [`Disk::change_dir`].
+pub enum DirChange {
+    /// As [`Disk::create_dir`].
+    Create,
+    /// As [`Disk::write_file`], with a name and its bytes.
+    WriteFile(&'static str, Vec<u8>),
+    /// Creates an empty file of this name, unless there is one.
+    Touch(String),
+    /// As [`Disk::sync_dir`].
+    Sync,
+    /// Removes the file of this name, if there is one.
+    Unlink(String),
+    /// Removes the empty directory, if it exists.
+    Remove,
+}
+
+impl DirChange {
+    fn tolerates(&self, error: &io::Error) -> bool {
+        matches!(self, Self::Unlink(_) | Self::Remove) && error.kind() == io::ErrorKind::NotFound
+    }
+}
+
 /// How to open a file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum OpenMode {
@@ -310,6 +332,31 @@ pub trait Disk: Clone + 'static {
         async move {
             for (name, bytes) in files {
                 self.write_file(&dir.join(name), &bytes).await?;
+            }
+            Ok(())
+        }
+    }
+    /// Makes `changes` to `dir` in order, until one fails. A real disk wakes one thread for all.
+    fn change_dir(
+        &self,
+        dir: &Path,
+        changes: Vec<DirChange>,
+    ) -> impl Future<Output = io::Result<()>> {
+        async move {
+            for change in changes {
+                let changed = match &change {
+                    DirChange::Create => self.create_dir(dir).await,
+                    DirChange::WriteFile(name, bytes) => {
+                        self.write_file(&dir.join(name), bytes).await
+                    }
+                    DirChange::Touch(name) => {
+                        self.open(&dir.join(name), OpenMode::Write).await.map(drop)
+                    }
+                    DirChange::Sync => self.sync_dir(dir).await,
+                    DirChange::Unlink(name) => self.remove_file(&dir.join(name)).await,
+                    DirChange::Remove => self.remove_dir(dir).await,
+                };
+                changed.or_else(|it| if change.tolerates(&it) { Ok(()) } else { Err(it) })?;
             }
             Ok(())
         }

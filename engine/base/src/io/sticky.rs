@@ -12,7 +12,7 @@ use std::{
 };
 
 use super::{
-    Clock, Disk, DiskFile, FlushScope, OpenMode, Space,
+    Clock, DirChange, Disk, DiskFile, FlushScope, OpenMode, Space,
     buf::{IoRange, Slice},
     health::DiskHealth,
     meter::{Change, Metering},
@@ -199,6 +199,10 @@ impl<D: Disk> Disk for StickyDisk<D> {
 
     async fn write_files(&self, dir: &Path, files: Vec<(String, Vec<u8>)>) -> io::Result<()> {
         change(&self.health, &self.metering, dir, self.disk.write_files(dir, files)).await
+    }
+
+    async fn change_dir(&self, dir: &Path, changes: Vec<DirChange>) -> io::Result<()> {
+        change(&self.health, &self.metering, dir, self.disk.change_dir(dir, changes)).await
     }
 
     async fn write_private_file(&self, path: &Path, bytes: &[u8]) -> io::Result<()> {

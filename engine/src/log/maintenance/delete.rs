@@ -12,8 +12,8 @@ use std::{
 
 use crate::{
     error::{Error, Kind, Result},
-    io::{Disk, DiskFile, Env, OpenMode},
-    limits::SHORTAGE_PAUSE_MS,
+    io::{DirChange, Disk, DiskFile, Env, OpenMode},
+    limits::{RECLAIM_SMALL_FILES_PER_STEP, SHORTAGE_PAUSE_MS},
     log::{
         format::{
             files::{self, ignore_missing},
@@ -143,15 +143,18 @@ async fn remove_directory<E: Env>(volume: &Volume<E>, dir: &Path) -> io::Result<
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
         other => other?,
     };
-    for name in names {
-        let path = dir.join(&name);
-        let may_be_large = name.contains(LOG_SUFFIX);
-        let file = if may_be_large { open_to_shrink(disk, &path).await } else { None };
-        let left_bytes = shrink(&mut permit, file.as_ref(), || true).await;
-        drop(file);
+    let (segments, small): (Vec<_>, Vec<_>) =
+        names.into_iter().partition(|it| it.contains(LOG_SUFFIX));
+    for path in segments.iter().map(|name| dir.join(name)) {
+        let left_bytes =
+            shrink(&mut permit, open_to_shrink(disk, &path).await.as_ref(), || true).await;
         ignore_missing(permit.free(left_bytes, disk.remove_file(&path)).await)?;
     }
-    ignore_missing(permit.free(0, disk.remove_dir(dir)).await)?;
+    let mut rest = small.into_iter().map(DirChange::Unlink).chain([DirChange::Remove]).peekable();
+    while rest.peek().is_some() {
+        let step = rest.by_ref().take(RECLAIM_SMALL_FILES_PER_STEP).collect();
+        permit.free(0, disk.change_dir(dir, step)).await?;
+    }
     // One sync covers all queued directories. Startup removes any that a power cut brings back.
     let is_last = permit.is_last();
     drop(permit);

@@ -5,10 +5,7 @@
 //! created over another's files. A new partition goes to the log directory with the fewest
 //! partitions of its topic, and then of all. Failed and full disks are avoided.
 
-use std::{
-    io::{self, ErrorKind},
-    path::Path,
-};
+use std::io::ErrorKind;
 
 use super::{
     Directories,
@@ -18,7 +15,7 @@ use super::{
 };
 use crate::{
     error::{Error, Kind, Result},
-    io::{Disk, Env, OpenMode},
+    io::{DirChange, Disk, Env},
     log::{DURABLE_END_FILE_NAME, Fullness, Names, partition_list::is_log_file},
     meta::partition_metadata,
     shard::replication::faults::Faults,
@@ -101,7 +98,7 @@ impl<E: Env> Directories<E> {
             return Ok(());
         }
         self.list.refuse_emptied(name, partition)?;
-        mark_new_log(disk, &path).await.map_err(failed)
+        disk.change_dir(&path, new_log_marker()).await.map_err(failed)
     }
 
     /// Looks into all log directories where the partition can be. What is another topic's is set
@@ -250,13 +247,15 @@ impl<E: Env> Directories<E> {
     async fn identify(&self, at: usize, name: &str, partition: TopicPartition) -> Result<usize> {
         let directory = &self.context.directories()[at];
         let path = directory.path.join(name);
-        let failed = |error| Error::from_io(&path.display().to_string(), &error);
-        directory.disk.create_dir(&path).await.map_err(failed)?;
-        let (file, text) = (identity::path_in(&path), partition_metadata::text_of(partition.topic));
-        directory.disk.write_file(&file, text.as_bytes()).await.map_err(failed)?;
-        topic_marker::create(&directory.disk, &path, partition.topic).await;
-        mark_new_log(&directory.disk, &path).await.map_err(failed)?;
-        Ok(at)
+        let text = partition_metadata::text_of(partition.topic);
+        let mut changes = vec![
+            DirChange::Create,
+            DirChange::WriteFile(partition_metadata::FILE_NAME, text.into_bytes()),
+            DirChange::Touch(topic_marker::name_of(partition.topic)),
+        ];
+        changes.extend(new_log_marker());
+        let changed = directory.disk.change_dir(&path, changes).await;
+        changed.map(|()| at).map_err(|error| Error::from_io(&path.display().to_string(), &error))
     }
 
     /// Chooses the log directory for a new partition. It avoids failed disks, then cordoned ones,
@@ -291,7 +290,6 @@ impl<E: Env> Directories<E> {
 }
 
 /// Creates an empty `durable-end`, which tells a log without records from one that has lost them.
-async fn mark_new_log<D: Disk>(disk: &D, dir: &Path) -> io::Result<()> {
-    disk.open(&dir.join(DURABLE_END_FILE_NAME), OpenMode::Write).await?;
-    disk.sync_dir(dir).await
+fn new_log_marker() -> Vec<DirChange> {
+    vec![DirChange::Touch(DURABLE_END_FILE_NAME.into()), DirChange::Sync]
 }

@@ -13,10 +13,8 @@ use crate::{
 
 const SUFFIX: &str = ".topic";
 
-/// Marks `dir` as a directory of `topic`. A marker that a full disk or a power cut has prevented
-/// is created by the next startup.
-pub(super) async fn create<D: Disk>(disk: &D, dir: &Path, topic: TopicId) {
-    let _best_effort = disk.open(&dir.join(format!("{topic}{SUFFIX}")), OpenMode::Write).await;
+pub(super) fn name_of(topic: TopicId) -> String {
+    format!("{topic}{SUFFIX}")
 }
 
 /// Refuses a directory of `topic` that has files of another topic, and marks one that is unmarked.
@@ -26,7 +24,7 @@ pub(super) async fn check<D: Disk>(
     names: &[String],
     topic: TopicId,
 ) -> Result<()> {
-    let own = format!("{topic}{SUFFIX}");
+    let own = name_of(topic);
     if let Some(other) = names.iter().find(|it| it.ends_with(SUFFIX) && **it != own) {
         let text = format!(
             "{} has files of another topic with the same name, so it was probably copied over an \
@@ -37,7 +35,7 @@ pub(super) async fn check<D: Disk>(
         return Err(Error::new(Kind::Corrupt, text));
     }
     if !names.contains(&own) {
-        create(disk, dir, topic).await;
+        let _the_next_startup_tries_again = disk.open(&dir.join(own), OpenMode::Write).await;
     }
     Ok(())
 }

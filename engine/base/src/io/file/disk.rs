@@ -29,7 +29,7 @@ use super::{
 use crate::{
     error::FlushFailed,
     io::{
-        Disk, FlushScope, OpenMode, Space, TEMPORARY_SUFFIX,
+        DirChange, Disk, FlushScope, OpenMode, Space, TEMPORARY_SUFFIX,
         buf::Pool,
         local::Local,
         ring::{DiskQueue, Ring},
@@ -264,10 +264,30 @@ impl Disk for RealDisk {
         .await
     }
 
+    async fn change_dir(&self, dir: &Path, changes: Vec<DirChange>) -> io::Result<()> {
+        self.at_path(dir, move |dir| changes.iter().try_for_each(|it| change_dir(dir, it))).await
+    }
+
     async fn write_private_file(&self, path: &Path, bytes: &[u8]) -> io::Result<()> {
         let bytes = bytes.to_owned();
         self.at_path(path, move |path| replace_file(path, &bytes, PRIVATE_MODE)).await
     }
+}
+
+fn change_dir(dir: &Path, change: &DirChange) -> io::Result<()> {
+    // A mount may have come since the last change.
+    check_path(dir)?;
+    let changed = match change {
+        DirChange::Create => create_dir_durably(dir),
+        DirChange::WriteFile(name, bytes) => replace_file(&dir.join(name), bytes, 0o666),
+        DirChange::Touch(name) => {
+            File::options().append(true).create(true).open(dir.join(name)).map(drop)
+        }
+        DirChange::Sync => sync_dir(dir),
+        DirChange::Unlink(name) => fs::remove_file(dir.join(name)),
+        DirChange::Remove => fs::remove_dir(dir),
+    };
+    changed.or_else(|it| if change.tolerates(&it) { Ok(()) } else { Err(it) })
 }
 
 /// Lets other tasks run between the pieces, because a producer snapshot can have 50 MB.
