@@ -59,10 +59,10 @@ class Process:
             raise RuntimeError(f"a process has ended: {self.log.read_text()[-1500:]}")
         return True
 
-    def settle(self) -> float:
-        """Waits up to 3 s until it uses under 5 % of a core. Returns its CPU time until then."""
+    def settle(self, most_s: float = 3) -> float:
+        """Waits until it uses under 5 % of a core. Returns its CPU time until then."""
         before = cpu_s(self.pid)
-        for _ in range(20):
+        for _ in range(round(most_s / 0.15)):
             time.sleep(0.15)
             if (now := cpu_s(self.pid)) - before < 0.0075:
                 break

@@ -17,6 +17,8 @@ def repeat(trial: Trial, times: int, api: str, **fields: object) -> list[Struct]
 def metadata(trial: Trial) -> None:
     width = max(1, trial.n // 5)
     topics = [{"Name": it} for it in trial.create(5, width, {})]
+    # Millrace prepares the partitions' first files in the background. create-topics counts that.
+    trial.broker.process.settle(60)
     for response in repeat(trial, 500, "Metadata", Topics=topics):
         expect([len(it["Partitions"]) for it in response["Topics"]], [width] * 5, "partitions")
 
