@@ -8,17 +8,16 @@
 //!
 //! Jobs start in order of arrival. A file system call runs even if its caller has gone, whereas
 //! CPU-heavy work is then skipped. A panic in a job aborts the process.
+//!
+//! A thread without a job sleeps at once. A job wakes the thread that fell asleep last, whose
+//! memory is most likely in a CPU's cache.
 
 use std::{
+    collections::VecDeque,
     mem,
-    sync::{
-        Arc, Mutex, PoisonError,
-        atomic::{AtomicUsize, Ordering},
-    },
-    thread,
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    thread::{self, JoinHandle, Thread},
 };
-
-use crossbeam::channel::{self, Receiver, Sender};
 
 use super::{lookups::Lookups, tasks::AbortOnPanic};
 use crate::{
@@ -48,19 +47,16 @@ struct ThreadPool {
     threads_max: usize,
     /// A thread would else inherit the only CPU of the shard that starts it; empty if unknown.
     cpus: Arc<[usize]>,
-    /// `None` ends the thread that takes it.
-    sender: Sender<Option<Work>>,
-    receiver: Receiver<Option<Work>>,
-    shared: Arc<Shared>,
+    queue: Arc<Mutex<Queue>>,
 }
 
 #[derive(Default)]
-struct Shared {
-    threads: Mutex<Vec<thread::JoinHandle<()>>>,
-    /// Work queued or being done; more than there are threads calls for another one.
-    pending: AtomicUsize,
-    /// The length of `threads`, so that they are locked only to add one.
-    count: AtomicUsize,
+struct Queue {
+    /// `None` ends the thread that takes it.
+    jobs: VecDeque<Option<Work>>,
+    /// The threads that sleep, in the order in which they fell asleep.
+    idle: Vec<Thread>,
+    threads: Vec<JoinHandle<()>>,
 }
 
 impl Blocking {
@@ -131,8 +127,7 @@ impl Blocking {
 
 impl ThreadPool {
     fn new(name: &'static str, threads_max: usize, cpus: Arc<[usize]>) -> Self {
-        let (sender, receiver) = channel::unbounded();
-        Self { name, threads_max, cpus, sender, receiver, shared: Arc::default() }
+        Self { name, threads_max, cpus, queue: Arc::default() }
     }
 
     async fn run_if_awaited<T: Send + 'static>(
@@ -149,51 +144,63 @@ impl ThreadPool {
     }
 
     fn start(&self, work: Work) {
-        let pending = self.shared.pending.fetch_add(1, Ordering::Relaxed) + 1;
-        self.sender.send(Some(work)).expect("this handle holds a receiver");
-        if self.shared.count.load(Ordering::Relaxed) >= pending.min(self.threads_max) {
-            return;
-        }
-        let mut threads = self.shared.threads.lock().unwrap_or_else(PoisonError::into_inner);
-        if pending > threads.len() && threads.len() < self.threads_max {
-            let receiver = self.receiver.clone();
-            let shared = self.shared.clone();
-            let name = format!("{}-{}", self.name, threads.len());
-            let cpus = self.cpus.clone();
-            let main = move || {
-                // Where it cannot move it works all the same, in turn with its shard.
-                let _moved = sys::keep_on(&cpus);
-                serve(&receiver, &shared);
-            };
+        let mut queue = lock(&self.queue);
+        queue.jobs.push_back(Some(work));
+        if let Some(thread) = queue.idle.pop() {
+            drop(queue);
+            thread.unpark();
+        } else if queue.threads.len() < self.threads_max {
+            let name = format!("{}-{}", self.name, queue.threads.len());
+            let pool = self.clone();
             #[expect(clippy::disallowed_methods, reason = "one of `threads_max`")]
-            let started = thread::Builder::new().name(name).spawn(main);
+            let started = thread::Builder::new().name(name).spawn(move || pool.serve());
             match started {
-                Ok(thread) => threads.push(thread),
+                Ok(thread) => queue.threads.push(thread),
                 // With one thread at least, work only waits longer.
-                Err(error) => assert!(!threads.is_empty(), "no thread for blocking work: {error}"),
+                Err(error) => {
+                    assert!(!queue.threads.is_empty(), "no thread for blocking work: {error}");
+                }
             }
-            self.shared.count.store(threads.len(), Ordering::Relaxed);
         }
     }
 
     fn finish(self) {
-        let threads = &self.shared.threads;
-        let threads = mem::take(&mut *threads.lock().unwrap_or_else(PoisonError::into_inner));
-        self.shared.count.store(0, Ordering::Relaxed);
-        for _ in &threads {
-            self.sender.send(None).expect("this handle holds a receiver");
-        }
+        let mut queue = lock(&self.queue);
+        let threads = mem::take(&mut queue.threads);
+        queue.jobs.extend(threads.iter().map(|_| None));
+        queue.idle.drain(..).for_each(|thread| thread.unpark());
+        drop(queue);
         for thread in threads {
             thread.join().expect("a panic in blocking work ends the process");
         }
     }
+
+    fn serve(&self) {
+        // Where it cannot move it works all the same, in turn with its shard.
+        let _moved = sys::keep_on(&self.cpus);
+        while let Some(work) = self.next_job() {
+            let guard = AbortOnPanic("blocking work");
+            work();
+            drop(guard);
+        }
+    }
+
+    fn next_job(&self) -> Option<Work> {
+        let this = thread::current();
+        loop {
+            let mut queue = lock(&self.queue);
+            // A thread may wake up without having been chosen.
+            queue.idle.retain(|other| other.id() != this.id());
+            if let Some(job) = queue.jobs.pop_front() {
+                return job;
+            }
+            queue.idle.push(this.clone());
+            drop(queue);
+            thread::park();
+        }
+    }
 }
 
-fn serve(receiver: &Receiver<Option<Work>>, shared: &Shared) {
-    for work in receiver.iter().map_while(|work| work) {
-        let guard = AbortOnPanic("blocking work");
-        work();
-        drop(guard);
-        shared.pending.fetch_sub(1, Ordering::Relaxed);
-    }
+fn lock(queue: &Mutex<Queue>) -> MutexGuard<'_, Queue> {
+    queue.lock().unwrap_or_else(PoisonError::into_inner)
 }
