@@ -8,15 +8,13 @@ use std::{
     hash::{BuildHasher, DefaultHasher, Hasher, RandomState},
     io::{self, ErrorKind, Write},
     ops::Range,
-    os::unix::fs::FileExt,
     path::{Path, PathBuf},
     sync::atomic::{AtomicBool, Ordering},
 };
 
 use millrace_engine::io::{
     bucket::{BucketError, Condition, Object, Page, Version},
-    buf::Slice,
-    file::check_mounted,
+    file::{check_mounted, plain::read_slice_at},
 };
 
 use super::Outcome;
@@ -85,12 +83,12 @@ impl Directory {
             let Some(size) = size.filter(|size| span.end <= length && *size <= max_bytes) else {
                 return Ok(None);
             };
-            let mut bytes = vec![0; size];
-            file.read_exact_at(&mut bytes, span.start).map(|()| Some(bytes))
+            read_slice_at(&file, span.start, size).map(Some)
         };
         let found = self.checked(if_found(File::open(self.root.join(key)).and_then(read)))?;
         let bytes = found.ok_or(BucketError::Missing)?.ok_or(BucketError::WrongSize)?;
-        Ok((Slice::copy_of(&bytes), version_of(if range.is_none() { &bytes } else { &[] })))
+        let version = version_of(if range.is_none() { &bytes } else { &[] });
+        Ok((bytes, version))
     }
 
     pub(super) fn put(&self, key: &str, bytes: &[u8], condition: &Condition) -> Outcome<Version> {

@@ -9,11 +9,33 @@ use std::{
     fmt,
     fs::{self, File, TryLockError},
     io::{self, Read},
-    os::unix::fs::{FileExt, OpenOptionsExt, PermissionsExt},
+    os::{
+        fd::AsFd,
+        unix::fs::{FileExt, OpenOptionsExt, PermissionsExt},
+    },
     path::Path,
 };
 
 use super::{copy_on_write, directory, disk, held::check_path};
+use crate::io::{
+    buf::{Slice, TailBuf},
+    sys,
+};
+
+/// Reads exactly `length` bytes at `offset` of a file of the host, into memory outside any pool.
+pub fn read_slice_at(file: &File, offset: u64, length: usize) -> io::Result<Slice> {
+    let mut buffer = TailBuf::unpooled(length);
+    while buffer.len() < length {
+        let done = buffer.len();
+        match sys::read_into_spare(file.as_fd(), &mut buffer, length - done, offset + done as u64) {
+            Ok(0) => return Err(io::ErrorKind::UnexpectedEof.into()),
+            Ok(count) => buffer.advance(count),
+            Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
+            Err(error) => return Err(error),
+        }
+    }
+    Ok(buffer.freeze())
+}
 
 /// The files of the calling thread: the host's, unless a test has mounted the fake disk.
 pub fn files() -> &'static dyn Files {
