@@ -30,6 +30,9 @@ RECOMPRESS = "Produce {n} uncompressed batches of %s to a topic with %s"
 @work(
     "recompress-lz4", 1250, RECOMPRESS % ("16 KB", "lz4"), (16, 1000), "none", "lz4", cpu_aim=0.85
 )
+@work(
+    "recompress-gzip", 250, RECOMPRESS % ("16 KB", "gzip"), (16, 1000), "none", "gzip", cpu_aim=0.85
+)
 @work("recompress-zstd", 30, RECOMPRESS % ("500 KB", "zstd"), LARGE, "none", "zstd", cpu_aim=0.85)
 @work(
     "recompress-zstd-small",

@@ -5,8 +5,8 @@
 //! [`Rules::strict`] off, the records are walked only if a rule of the topic needs them or the
 //! header's maximum timestamp cannot be right.
 //!
-//! Invariant: an [`Accepted`] batch has the CRC, the attributes and the maximum timestamp that it
-//! is to be stored with.
+//! Invariant: an [`Accepted`] batch has the codec, the CRC, the attributes and the maximum
+//! timestamp that it is to be stored with.
 
 use std::{borrow::Cow, fmt};
 
@@ -15,8 +15,10 @@ use super::{
     compress::CodecError,
     estimate::quick_cap_bytes,
     header::{Codec, HEADER_BYTES, Header, LENGTH_PREFIX_BYTES, MAGIC, TimestampType},
+    recompress::Compression,
     records::{RecordError, SMALLEST_RECORD_BYTES},
-    validate::{self, Summary},
+    scratch::with_decompressed,
+    validate::{Reader, Summary, with_reader},
 };
 use crate::{
     io::buf::Chain,
@@ -53,6 +55,8 @@ pub struct Rules {
     pub max_record_bytes: Option<usize>,
     /// Most bytes of a batch's decompressed records together, where they are looked at.
     pub decompressed_cap_bytes: usize,
+    /// `compression.type` and its level. `None` keeps each batch as it was sent.
+    pub compression: Option<Compression>,
 }
 
 impl Rules {
@@ -77,6 +81,7 @@ impl Default for Rules {
             strict: true,
             max_record_bytes: None,
             decompressed_cap_bytes: DECOMPRESSED_BATCH_CAP_BYTES,
+            compression: None,
         }
     }
 }
@@ -87,7 +92,7 @@ pub struct Accepted {
     /// The header to be stored, but for base offset and leader epoch, which the log assigns and
     /// no CRC covers.
     pub header: Header,
-    /// The bytes behind the header, as sent.
+    /// The bytes after the header.
     pub payload: Chain,
 }
 
@@ -182,7 +187,8 @@ pub fn check(batch: &Chain, rules: &Rules, now_ms: i64) -> Result<Accepted, Reje
 }
 
 /// As [`check`], but for a thread that others wait for: records that take more work than
-/// decompressing `quick_bytes` of gzip output are left for later.
+/// decompressing `quick_bytes` of gzip output are left for later. Compression may take as long
+/// again.
 pub fn begin(
     batch: &Chain,
     rules: &Rules,
@@ -195,7 +201,16 @@ pub fn begin(
         true => quick_cap_bytes(&unwalked.header, &unwalked.payload, quick_bytes).unwrap_or(0),
         false => quick_bytes,
     };
-    match unwalked.max_timestamp_ms(cap_bytes.min(rules.decompressed_cap_bytes)) {
+    let cap_bytes = cap_bytes.min(rules.decompressed_cap_bytes);
+    if let Some(wanted) = unwalked.recompression() {
+        let cap_bytes = cap_bytes.min(wanted.quick_input_bytes(quick_bytes));
+        let is_small = unwalked.payload.len() <= cap_bytes;
+        return match is_small.then(|| unwalked.recompress(wanted, cap_bytes)) {
+            None | Some(Err(Rejection::TooLarge)) => Ok(Begun::Long(unwalked)),
+            Some(verdict) => verdict.map(Begun::Done),
+        };
+    }
+    match unwalked.max_timestamp_ms(cap_bytes) {
         Ok(max_timestamp_ms) => unwalked.accept(max_timestamp_ms).map(Begun::Done),
         // Over the bound of the quick look, not necessarily over the topic's.
         Err(Rejection::TooLarge) if quick_bytes < rules.decompressed_cap_bytes => {
@@ -256,11 +271,29 @@ impl Unwalked {
 
     /// The largest timestamp of the records; walked, up to `cap_bytes`, where a rule asks for it.
     fn max_timestamp_ms(&self, cap_bytes: usize) -> Result<i64, Rejection> {
-        if needs_walk(&self.header, &self.rules, self.now_ms) {
-            walk(&self.header, &self.payload, &self.rules, cap_bytes, self.now_ms)
+        let Self { header, payload, rules, now_ms, .. } = self;
+        if needs_walk(header, rules, *now_ms) {
+            with_reader(header, payload, cap_bytes, |reader| walk(header, reader, rules, *now_ms))?
         } else {
-            Ok(self.header.max_timestamp_ms)
+            Ok(header.max_timestamp_ms)
         }
+    }
+
+    /// The topic's compression, if the batch has another codec.
+    #[inline]
+    fn recompression(&self) -> Option<Compression> {
+        self.rules.compression.filter(|wanted| self.header.codec() != Some(wanted.codec))
+    }
+
+    /// Decompresses the records once, to check them and to compress them as `wanted`.
+    fn recompress(&self, wanted: Compression, cap_bytes: usize) -> Result<Accepted, Rejection> {
+        let Self { bytes, header, payload, rules, now_ms } = self;
+        let codec = header.codec().ok_or(Rejection::UnsupportedCodec)?;
+        let verdict = with_decompressed(codec, payload, cap_bytes, |records| {
+            let max_timestamp_ms = walk(header, Reader::of(records), rules, *now_ms)?;
+            wanted.apply(as_stored(header, bytes, rules, max_timestamp_ms, *now_ms), records, rules)
+        });
+        verdict.map_err(RecordError::Codec)?
     }
 
     #[inline]
@@ -274,6 +307,9 @@ impl Unwalked {
     }
 
     fn finish(self) -> Result<Accepted, Rejection> {
+        if let Some(wanted) = self.recompression() {
+            return self.recompress(wanted, self.rules.decompressed_cap_bytes);
+        }
         let max_timestamp_ms = self.max_timestamp_ms(self.rules.decompressed_cap_bytes)?;
         self.accept(max_timestamp_ms)
     }
@@ -391,18 +427,12 @@ fn is_out_of_bounds(timestamp_ms: i64, rules: &Rules, now_ms: i64) -> bool {
 }
 
 /// Walks the records; returns the largest timestamp among them.
-fn walk(
-    header: &Header,
-    payload: &Chain,
-    rules: &Rules,
-    cap_bytes: usize,
-    now_ms: i64,
-) -> Result<i64, Rejection> {
+fn walk(header: &Header, reader: Reader<'_>, rules: &Rules, now_ms: i64) -> Result<i64, Rejection> {
     let mut max_timestamp_ms = -1;
     let mut largest_bytes = 0;
     let mut faults = Faults::default();
     // The header's offset range equals its count, so offsets that ascend within it have no gaps.
-    validate::walk(header, payload, cap_bytes, |record| {
+    reader.walk(header, |record| {
         // The batch is stored as CreateTime, or else its records' timestamps do not matter.
         let timestamp_ms = header.base_timestamp_ms.wrapping_add(record.timestamp_delta_ms);
         if rules.compacted && !record.has_key || is_out_of_bounds(timestamp_ms, rules, now_ms) {

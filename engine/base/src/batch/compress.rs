@@ -10,7 +10,7 @@
 use std::{
     cell::Cell,
     fmt,
-    io::{Read, Write},
+    io::{Cursor, Read, Write},
 };
 
 use flate2::{
@@ -19,7 +19,7 @@ use flate2::{
     write::GzEncoder,
 };
 use lz4_flex::frame::{BlockMode, BlockSize, FrameDecoder, FrameEncoder, FrameInfo};
-use zstd::zstd_safe::{self, DCtx, zstd_sys::ZSTD_ErrorCode};
+use zstd::zstd_safe::{self, CCtx, DCtx, zstd_sys::ZSTD_ErrorCode};
 
 use super::{estimate::zstd_frame_bytes, header::Codec, lz4, snappy};
 
@@ -31,6 +31,9 @@ pub(super) const RATIO_GUESS: usize = 16;
 
 /// The largest Zstandard window descriptor that a streaming decoder accepts by default: 128 MiB.
 const ZSTD_WINDOW_DESCRIPTOR_MAX: u8 = 17 << 3;
+
+/// The largest Zstandard compressor that a thread keeps. The default level needs less at any size.
+const KEPT_ZSTD_CONTEXT_BYTES: usize = 2 << 20;
 
 /// Why bytes could not be compressed or decompressed.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -79,16 +82,26 @@ pub fn compress(
         }
         Codec::Snappy => snappy::compress(input, out)?,
         Codec::Lz4 => compress_lz4(input, out)?,
-        Codec::Zstd => {
-            let range = zstd::compression_level_range();
-            let level = level.unwrap_or(zstd::DEFAULT_COMPRESSION_LEVEL);
-            let level = level.clamp(*range.start(), *range.end());
-            let compressed =
-                zstd::bulk::compress(input, level).map_err(|_| CodecError::Failed(codec))?;
-            out.extend_from_slice(&compressed);
-        }
+        Codec::Zstd => compress_zstd(level, input, out).ok_or(CodecError::Failed(codec))?,
     }
     Ok(())
+}
+
+fn compress_zstd(level: Option<i32>, input: &[u8], out: &mut Vec<u8>) -> Option<()> {
+    thread_local! {
+        /// A new context asks the CPU for its features, which is slow in a virtual machine.
+        static CONTEXT: Cell<Option<CCtx<'static>>> = const { Cell::new(None) };
+    }
+    let range = zstd::compression_level_range();
+    let level = level.unwrap_or(zstd::DEFAULT_COMPRESSION_LEVEL);
+    let level = level.clamp(*range.start(), *range.end());
+    let mut context = CONTEXT.take().or_else(CCtx::try_create)?;
+    out.reserve(zstd_safe::compress_bound(input.len()));
+    let mut end = Cursor::new(out);
+    end.set_position(end.get_ref().len() as u64);
+    context.compress(&mut end, input, level).ok()?;
+    CONTEXT.set(Some(context).filter(|it| it.sizeof() <= KEPT_ZSTD_CONTEXT_BYTES));
+    Some(())
 }
 
 /// Java's decoder refuses linked blocks, and Kafka's encoder makes blocks of 64 KiB.

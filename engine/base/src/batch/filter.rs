@@ -16,6 +16,9 @@ use super::{
     varint::{put_i32, put_i64, size_i64, take_i32, take_i64},
 };
 
+/// The most records in a run, which is about as many reads of memory as a CPU has in flight.
+pub const RUN_RECORDS: usize = 32;
+
 const TOO_LARGE: RecordError = RecordError::Codec(CodecError::OverCap);
 const CUT: RecordError = RecordError::Malformed { index: 0, what: "its batch is truncated" };
 
@@ -84,8 +87,21 @@ pub fn for_each_record(
     Ok(())
 }
 
-/// Appends to `out` what is left of `batch`, an intact one, when only the records stay that
-/// `retain` is true for. It is asked once for each, in order.
+/// As [`for_each_record`], for runs of up to [`RUN_RECORDS`] records.
+///
+/// # Errors
+/// Of the first record that cannot be read. The runs before it were shown.
+pub fn for_each_run(
+    batch: &[u8],
+    cap_bytes: usize,
+    look: impl FnMut(&[Record<'_>]) -> bool,
+) -> Result<(), RecordError> {
+    let header = Header::from_prefix(batch).ok_or(CUT)?;
+    in_runs(&header, &records_of(&header, batch, cap_bytes)?, look)
+}
+
+/// Appends to `out` what is left of `batch`, an intact one. `retain` gets its records in runs, and
+/// sets the flags of those that stay.
 ///
 /// # Errors
 /// Where a record cannot be read or the batch cannot be made: nothing is to be left out then.
@@ -93,7 +109,7 @@ pub fn for_each_record(
 pub fn filter(
     batch: &[u8],
     remains: &Remains,
-    retain: impl FnMut(&Header, &Record<'_>) -> bool,
+    retain: impl FnMut(&[Record<'_>], &mut [bool]),
     out: &mut Vec<u8>,
 ) -> Result<Filtered, RecordError> {
     let header = Header::from_prefix(batch).ok_or(CUT)?;
@@ -135,6 +151,22 @@ fn in_order<'a>(
     })
 }
 
+fn in_runs(
+    header: &Header,
+    bytes: &[u8],
+    mut look: impl FnMut(&[Record<'_>]) -> bool,
+) -> Result<(), RecordError> {
+    let mut records = in_order(header, bytes);
+    let mut run = Vec::with_capacity(RUN_RECORDS);
+    loop {
+        run.clear();
+        records.by_ref().take(RUN_RECORDS).try_for_each(|it| it.map(|it| run.push(it)))?;
+        if run.is_empty() || !look(&run) {
+            return Ok(());
+        }
+    }
+}
+
 fn records_of<'a>(
     header: &Header,
     batch: &'a [u8],
@@ -157,20 +189,22 @@ struct Chosen {
 fn choose(
     header: &Header,
     bytes: &[u8],
-    mut retain: impl FnMut(&Header, &Record<'_>) -> bool,
+    mut retain: impl FnMut(&[Record<'_>], &mut [bool]),
 ) -> Result<Chosen, RecordError> {
     let mut chosen =
         Chosen { stays: Vec::new(), count: 0, max_timestamp_ms: -1, tombstones: false };
-    for record in in_order(header, bytes) {
-        let record = record?;
-        let stays = retain(header, &record);
-        chosen.stays.push(stays);
-        if stays {
+    in_runs(header, bytes, |run| {
+        let mut flags = [false; RUN_RECORDS];
+        let flags = flags.get_mut(..run.len()).unwrap_or_default();
+        retain(run, flags);
+        chosen.stays.extend_from_slice(flags);
+        for (record, _) in run.iter().zip(flags).filter(|(_, stays)| **stays) {
             chosen.count = chosen.count.saturating_add(1);
             chosen.max_timestamp_ms = chosen.max_timestamp_ms.max(record.timestamp_ms(header));
             chosen.tombstones |= record.value.is_none() || header.is_control();
         }
-    }
+        true
+    })?;
     Ok(chosen)
 }
 

@@ -98,7 +98,7 @@ fn batches() {
             reads_back(&accepted);
         }
         if random.chance(12) {
-            changes_codec_or_refuses(random, &accepted, &rules);
+            changes_codec_or_refuses(random, &chain, &accepted, &rules);
         }
         true
     });
@@ -113,9 +113,10 @@ fn reads_back(Accepted { header, payload }: &Accepted) {
     assert_eq!(header.max_timestamp_ms, newest);
 }
 
-fn changes_codec_or_refuses(random: &mut Random, accepted: &Accepted, rules: &Rules) {
+fn changes_codec_or_refuses(random: &mut Random, sent: &Chain, accepted: &Accepted, rules: &Rules) {
     let codec = random.pick(&Codec::ALL);
-    let Ok(made) = recompress(accepted, codec, None, rules) else { return };
+    let rules = Rules { compression: Some(Compression { codec, level: None }), ..rules.clone() };
+    let Ok(made) = check(sent, &rules, NOW_MS) else { return };
     if accepted.header.codec() == Some(codec) {
         return assert_eq!(made.header, accepted.header);
     }
@@ -220,7 +221,8 @@ fn filtered() {
             cap_bytes: 1 << 20,
         };
         let mut out = b"before".to_vec();
-        let left = filter(&bytes, &remains, |_, _| random.chance(50), &mut out);
+        let left =
+            filter(&bytes, &remains, |_, stays| stays.fill_with(|| random.chance(50)), &mut out);
         let batch = out.strip_prefix(b"before").expect("what was there stays");
         let Ok(Some(header)) = left.as_ref().map(Filtered::header) else {
             assert!(batch.is_empty());

@@ -37,7 +37,9 @@ pub use checksum::checksum_of;
 pub use checksum::{checksum, shift_checksum};
 pub use compress::{CodecError, compress, decompress};
 pub use estimate::quick_cap_bytes;
-pub use filter::{Filtered, Remains, filter, for_each_record, is_intact};
+pub use filter::{
+    Filtered, RUN_RECORDS, Remains, filter, for_each_record, for_each_run, is_intact,
+};
 pub use header::CHECKED_FROM;
 pub use header::end_of;
 pub use header::{Codec, HEADER_BYTES, Header, MAGIC, TimestampType};
@@ -46,9 +48,9 @@ pub use marker::{EndMarker, Marker};
 #[cfg(any(test, feature = "fake-io"))]
 pub use mend::mend;
 pub use mirrored::{MirroredBatches, check_mirrored};
-pub use recompress::recompress;
+pub use recompress::Compression;
 pub use records::{
     Record, RecordError, RecordHeaders, Records, TimestampedOffset, first_at_or_after,
     first_with_max_timestamp, record_bytes,
 };
-pub use validate::validate;
+pub use validate::{validate, with_valid_records};

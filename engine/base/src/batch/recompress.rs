@@ -1,60 +1,65 @@
 //! Changes the codec of a batch, for topics whose `compression.type` is not `producer`.
-//!
-//! A slow path: it decompresses, walks and compresses the whole batch, so it belongs on a thread
-//! that may block. The records' bytes themselves are kept as sent.
+//! The bytes of the records stay as they were sent.
 
 use super::{
     builder::{BuildError, seal},
     check::{Accepted, Rejection, Rules},
-    header::{Codec, HEADER_BYTES},
-    records::record_bytes,
-    validate::validate,
+    header::{Codec, HEADER_BYTES, Header},
 };
 use crate::io::buf::Slice;
 
-/// The batch that `rules` have `accepted`, with its records compressed by `codec` at `level`
-/// (`None` is Kafka's default); unchanged if it has that codec already. `Codec::None` is Kafka's
-/// `uncompressed`.
-///
-/// Refuses invalid records, even with validation off, and a result that exceeds the topic's sizes.
-pub fn recompress(
-    accepted: &Accepted,
-    codec: Codec,
-    level: Option<i32>,
-    rules: &Rules,
-) -> Result<Accepted, Rejection> {
-    if accepted.header.codec() == Some(codec) {
-        return Ok(accepted.clone());
+/// How a topic stores its batches.
+#[derive(Clone, Copy, Debug)]
+pub struct Compression {
+    /// [`Codec::None`] is Kafka's `uncompressed`.
+    pub codec: Codec,
+    /// The codec's level. `None` is Kafka's default.
+    pub level: Option<i32>,
+}
+
+impl Compression {
+    /// The bytes that it compresses in about the time that `quick_bytes` of gzip output take to
+    /// decompress. A level above the default can be a hundred times slower, so it is never quick.
+    pub(super) fn quick_input_bytes(self, quick_bytes: usize) -> usize {
+        match (self.codec, self.level) {
+            (Codec::None, _) => usize::MAX,
+            (Codec::Lz4 | Codec::Snappy, _) => quick_bytes,
+            (Codec::Zstd, None | Some(..=3)) => quick_bytes / 2,
+            (Codec::Gzip, None | Some(..=6)) => quick_bytes / 8,
+            (Codec::Zstd | Codec::Gzip, _) => 0,
+        }
     }
-    if !rules.strict {
-        validate(&accepted.header, &accepted.payload, rules.decompressed_cap_bytes)?;
+
+    /// Makes a batch of `header` and its valid, uncompressed `records`. Refuses a result that
+    /// exceeds the topic's sizes.
+    pub(super) fn apply(
+        self,
+        mut header: Header,
+        records: &[u8],
+        rules: &Rules,
+    ) -> Result<Accepted, Rejection> {
+        header.set_codec(self.codec);
+        let mut batch = Vec::new();
+        seal(&mut header, records, self.level, &mut batch).map_err(|error| match error {
+            BuildError::Codec(error) => Rejection::invalid(error.to_string()),
+            BuildError::TooLarge | BuildError::Empty => Rejection::TooLarge,
+        })?;
+        if batch.len() > rules.max_message_bytes {
+            return Err(Rejection::TooLarge);
+        }
+        if batch.len() > rules.segment_bytes {
+            return Err(Rejection::LargerThanSegment);
+        }
+        let payload = Slice::copy_of(batch.get(HEADER_BYTES..).unwrap_or_default());
+        Ok(Accepted { header, payload: payload.into() })
     }
-    let records = record_bytes(&accepted.header, &accepted.payload, rules.decompressed_cap_bytes)?;
-    let mut header = accepted.header;
-    header.set_codec(codec);
-    let mut batch = Vec::new();
-    seal(&mut header, &records, level, &mut batch).map_err(|error| match error {
-        BuildError::Codec(error) => Rejection::InvalidRecord {
-            message: error.to_string().into(),
-            record_errors: Vec::new(),
-        },
-        BuildError::TooLarge | BuildError::Empty => Rejection::TooLarge,
-    })?;
-    if batch.len() > rules.max_message_bytes {
-        return Err(Rejection::TooLarge);
-    }
-    if batch.len() > rules.segment_bytes {
-        return Err(Rejection::LargerThanSegment);
-    }
-    let payload = Slice::copy_of(batch.get(HEADER_BYTES..).unwrap_or_default());
-    Ok(Accepted { header, payload: payload.into() })
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::{
-        batch::{BatchBuilder, BatchOptions, NewRecord, check},
+        batch::{BatchBuilder, BatchOptions, Begun, NewRecord, begin, check},
         io::buf::Chain,
     };
 
@@ -79,12 +84,41 @@ mod tests {
         chain
     }
 
+    fn stored_with(codec: Codec, level: Option<i32>) -> Rules {
+        Rules { compression: Some(Compression { codec, level }), ..Rules::default() }
+    }
+
+    #[test]
+    fn only_a_quick_recompression_is_done_at_once() {
+        // The records take 15 KB.
+        let cases = [
+            (Codec::Lz4, None, 16 << 10, true),
+            (Codec::Snappy, None, 14 << 10, false),
+            (Codec::Zstd, Some(3), 32 << 10, true),
+            (Codec::Zstd, Some(3), 16 << 10, false),
+            (Codec::Zstd, Some(4), 1 << 20, false),
+            (Codec::Gzip, None, 128 << 10, true),
+            (Codec::Gzip, None, 64 << 10, false),
+            (Codec::Gzip, Some(9), 1 << 20, false),
+        ];
+        for (to, level, quick_bytes, is_quick) in cases {
+            for from in Codec::ALL.into_iter().filter(|from| *from != to) {
+                let (sent, rules) = (whole(&accepted(from)), stored_with(to, level));
+                let begun = begin(&sent, &rules, 10, quick_bytes).expect("good");
+                assert_eq!(matches!(begun, Begun::Done(_)), is_quick, "{from:?} to {to:?}");
+                let expected = check(&sent, &rules, 10).expect("good");
+                assert_eq!(begun.finish().expect("good").header, expected.header);
+            }
+        }
+    }
+
     #[test]
     fn every_codec_becomes_every_other() {
         let rules = Rules { strict: true, ..Rules::default() };
         for from in Codec::ALL {
             for to in Codec::ALL {
-                let made = recompress(&accepted(from), to, None, &rules).expect("recompresses");
+                let made =
+                    check(&whole(&accepted(from)), &stored_with(to, None), 10).expect("good");
                 let checked = check(&whole(&made), &rules, 10).expect("good");
                 assert_eq!(checked.header, made.header);
                 assert_eq!(made.header.codec(), Some(to));
@@ -96,10 +130,10 @@ mod tests {
 
     #[test]
     fn a_result_over_the_topics_size_is_refused() {
-        let rules = Rules { max_message_bytes: 1000, ..Rules::default() };
+        let rules = Rules { max_message_bytes: 1000, ..stored_with(Codec::None, None) };
         let small = accepted(Codec::Zstd);
         assert!(small.size_bytes() < 1000);
-        let result = recompress(&small, Codec::None, None, &rules);
+        let result = check(&whole(&small), &rules, 10);
         assert_eq!(result.err(), Some(Rejection::TooLarge));
     }
 }

@@ -1,4 +1,4 @@
-//! The memory in which a thread decompresses batches that it only validates.
+//! The memory in which a thread decompresses batches whose records it does not keep.
 
 use std::cell::Cell;
 
@@ -11,7 +11,7 @@ use crate::io::buf::Chain;
 /// The most memory that a thread keeps for decompressed records.
 const KEPT_RECORDS_BYTES: usize = 4 << 20;
 
-/// The most memory that it keeps for joining the slices of a compressed batch.
+/// The most memory that it keeps for joining the slices of a batch.
 const KEPT_JOINED_BYTES: usize = 1 << 20;
 
 thread_local! {
@@ -19,13 +19,17 @@ thread_local! {
     static JOINED: Cell<Vec<u8>> = const { Cell::new(Vec::new()) };
 }
 
-/// Decompresses `payload` to at most `cap_bytes`, and lends the result to `read`.
+/// Lends the records in `payload` to `read`, in one piece. `cap_bytes` bounds compressed records,
+/// both before and after their decompression.
 pub(super) fn with_decompressed<T>(
     codec: Codec,
     payload: &Chain,
     cap_bytes: usize,
     read: impl FnOnce(&[u8]) -> T,
 ) -> Result<T, CodecError> {
+    if codec != Codec::None && payload.len() > cap_bytes {
+        return Err(CodecError::OverCap);
+    }
     let (mut joined, mut records) = (JOINED.take(), RECORDS.take());
     let input: &[u8] = match payload.slices() {
         [only] => only,
@@ -36,8 +40,12 @@ pub(super) fn with_decompressed<T>(
             &joined
         }
     };
-    let result = decompress_portable(codec, input, cap_bytes, &mut records)
-        .map(|length| read(records.get(..length).unwrap_or_default()));
+    let plain = match codec {
+        Codec::None => Ok(input),
+        _ => decompress_portable(codec, input, cap_bytes, &mut records)
+            .map(|length| records.get(..length).unwrap_or_default()),
+    };
+    let result = plain.map(read);
     JOINED.set(shrunk(joined, KEPT_JOINED_BYTES));
     RECORDS.set(shrunk(records, KEPT_RECORDS_BYTES));
     result

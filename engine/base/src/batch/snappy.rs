@@ -31,10 +31,12 @@ pub(super) fn compress(input: &[u8], out: &mut Vec<u8>) -> Result<(), CodecError
     out.extend_from_slice(&VERSIONS);
     let mut encoder = snap::raw::Encoder::new();
     for block in input.chunks(BLOCK_BYTES) {
-        let compressed = encoder.compress_vec(block).map_err(failed)?;
-        let length = u32::try_from(compressed.len()).map_err(|_| MALFORMED)?;
-        out.extend_from_slice(&length.to_be_bytes());
-        out.extend_from_slice(&compressed);
+        let start = out.len();
+        let space = window(out, start, snap::raw::max_compress_len(block.len()).saturating_add(4));
+        let (length, target) = space.split_first_chunk_mut::<4>().ok_or(MALFORMED)?;
+        let made = encoder.compress(block, target).map_err(failed)?;
+        *length = u32::try_from(made).map_err(|_| MALFORMED)?.to_be_bytes();
+        out.truncate(start.saturating_add(made).saturating_add(4));
     }
     Ok(())
 }

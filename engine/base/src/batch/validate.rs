@@ -34,28 +34,40 @@ pub(super) struct Summary {
 /// The first fault, or [`CodecError::OverCap`] if the check needs more work than decompressing
 /// `cap_bytes`.
 pub fn validate(header: &Header, payload: &Chain, cap_bytes: usize) -> Result<(), RecordError> {
-    walk(header, payload, cap_bytes, |_| ())
+    with_reader(header, payload, cap_bytes, |reader| reader.check(header))?
 }
 
-/// Does what [`validate`] does, and shows each valid record to `visit`.
-pub(super) fn walk(
+/// Does what [`validate`] does, and then lends the uncompressed records to `read`.
+pub fn with_valid_records<T>(
     header: &Header,
     payload: &Chain,
     cap_bytes: usize,
-    visit: impl FnMut(&Summary),
-) -> Result<(), RecordError> {
+    read: impl FnOnce(&[u8]) -> Result<T, RecordError>,
+) -> Result<T, RecordError> {
+    with_decompressed(codec_of(header, payload)?, payload, cap_bytes, |records| {
+        Reader::of(records).check(header).and_then(|()| read(records))
+    })?
+}
+
+/// Lends a reader of the batch's records to `read`.
+#[inline]
+pub(super) fn with_reader<T>(
+    header: &Header,
+    payload: &Chain,
+    cap_bytes: usize,
+    read: impl FnOnce(Reader<'_>) -> T,
+) -> Result<T, RecordError> {
+    Ok(match codec_of(header, payload)? {
+        Codec::None => read(Reader::new(&[], payload.slices(), cap_bytes / BYTES_PER_STEP)),
+        codec => with_decompressed(codec, payload, cap_bytes, |records| read(Reader::of(records)))?,
+    })
+}
+
+#[inline]
+fn codec_of(header: &Header, payload: &Chain) -> Result<Codec, RecordError> {
     let codec = header.codec().ok_or(RecordError::UnknownCodec)?;
     // Kafka keeps the codec bits of a batch that compaction has emptied.
-    if codec == Codec::None || header.record_count == 0 && payload.is_empty() {
-        let reader = Reader::new(&[], payload.slices(), cap_bytes / BYTES_PER_STEP);
-        return reader.walk(header, visit);
-    }
-    if payload.len() > cap_bytes {
-        return Err(CodecError::OverCap.into());
-    }
-    with_decompressed(codec, payload, cap_bytes, |records| {
-        Reader::new(records, &[], usize::MAX).walk(header, visit)
-    })?
+    Ok(if header.record_count == 0 && payload.is_empty() { Codec::None } else { codec })
 }
 
 /// Why a record ends the walk.
@@ -65,7 +77,7 @@ enum Stop {
 }
 
 /// Reads bytes that may lie in several slices.
-struct Reader<'a> {
+pub(super) struct Reader<'a> {
     current: &'a [u8],
     later: slice::Iter<'a, Slice>,
     /// The bytes in `later`.
@@ -80,7 +92,21 @@ impl<'a> Reader<'a> {
         Self { current: first, later: later.iter(), later_bytes, steps_left }
     }
 
-    fn walk(mut self, header: &Header, mut visit: impl FnMut(&Summary)) -> Result<(), RecordError> {
+    /// A reader of uncompressed records whose size is bounded already.
+    pub(super) fn of(records: &'a [u8]) -> Self {
+        Self::new(records, &[], usize::MAX)
+    }
+
+    fn check(self, header: &Header) -> Result<(), RecordError> {
+        self.walk(header, |_| ())
+    }
+
+    /// Validates the records, and shows each valid one to `visit`.
+    pub(super) fn walk(
+        mut self,
+        header: &Header,
+        mut visit: impl FnMut(&Summary),
+    ) -> Result<(), RecordError> {
         self.spend(header.record_count).map_err(|_| CodecError::OverCap)?;
         let mut previous_delta = -1;
         for index in 0..header.record_count {

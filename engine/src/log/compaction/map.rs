@@ -3,13 +3,25 @@
 //! A key is stored as its 128-bit SipHash under a secret of the pass. Among 2^32 keys the chance of
 //! a collision is 2^-65, and a client cannot search for one. An entry takes 24 bytes in an
 //! open-addressing table that never grows. Its pages become resident only when they are written.
+//!
+//! A large table is in no cache of the CPU. Keys are therefore looked up in runs, whose reads of
+//! memory overlap.
+
+use std::hint::black_box;
 
 use siphasher::sip128::SipHasher13;
 
-use crate::{log::format::in_memory, types::Offset};
+use crate::{
+    batch::{RUN_RECORDS, Record},
+    log::format::in_memory,
+    types::Offset,
+};
 
 /// Bytes of an entry: the hash, and the offset plus one; 0 there is a free place.
 const SLOT_BYTES: u64 = 24;
+
+/// What stands for a key.
+pub(super) type KeyHash = [u64; 2];
 
 /// The last offset of each key of a part of a log. The default value is only a placeholder.
 #[derive(Default)]
@@ -36,10 +48,20 @@ impl OffsetMap {
         }
     }
 
+    /// The hashes of the keys of a run. It also brings their places into the CPU's cache.
+    pub(super) fn prepare(&self, run: &[Record<'_>]) -> [Option<KeyHash>; RUN_RECORDS] {
+        assert!(run.len() <= RUN_RECORDS, "each record gets its hash");
+        let hashes: [Option<KeyHash>; RUN_RECORDS] =
+            std::array::from_fn(|at| Some(self.hash(run.get(at)?.key?)));
+        // No branch depends on these reads, so the CPU starts each without waiting for the last.
+        let places = hashes.iter().flatten().map(|hash| &self.slots[self.home(*hash)]);
+        black_box(places.fold(0, |sum, [first, _, last]| sum ^ first ^ last));
+        hashes
+    }
+
     /// Takes note of a record; `false`, and nothing has changed, when its key is new and there is
     /// no place for it. Offsets come in ascending order.
-    pub(super) fn put(&mut self, key: &[u8], offset: Offset) -> bool {
-        let hash = self.hash(key);
+    pub(super) fn put(&mut self, hash: KeyHash, offset: Offset) -> bool {
         let at = self.find(hash);
         let entry = offset.0.cast_unsigned() + 1;
         if self.slots[at][2] != 0 {
@@ -56,9 +78,9 @@ impl OffsetMap {
         true
     }
 
-    /// The last offset of `key`; `None` for one not noted.
-    pub(super) fn get(&self, key: &[u8]) -> Option<Offset> {
-        let entry = self.slots[self.find(self.hash(key))][2];
+    /// The last offset of a key; `None` for one not noted.
+    pub(super) fn get(&self, hash: KeyHash) -> Option<Offset> {
+        let entry = self.slots[self.find(hash)][2];
         (entry != 0).then(|| Offset((entry - 1).cast_signed()))
     }
 
@@ -68,16 +90,21 @@ impl OffsetMap {
         self.len
     }
 
-    fn hash(&self, key: &[u8]) -> [u64; 2] {
+    pub(super) fn hash(&self, key: &[u8]) -> KeyHash {
         let hash = self.hasher.hash(key);
         [hash.h1, hash.h2]
     }
 
+    /// Index of the place at which the search for `hash` begins.
+    fn home(&self, hash: KeyHash) -> usize {
+        let home = (u128::from(hash[0]) * self.slots.len() as u128) >> 64;
+        usize::try_from(home).expect("below the number of places")
+    }
+
     /// Index of the place that has `hash`, or of the free one where it belongs.
-    fn find(&self, hash: [u64; 2]) -> usize {
+    fn find(&self, hash: KeyHash) -> usize {
         let places = self.slots.len();
-        let first = (u128::from(hash[0]) * places as u128) >> 64;
-        let mut at = usize::try_from(first).expect("below the number of places");
+        let mut at = self.home(hash);
         loop {
             let [low, high, entry] = self.slots[at];
             if entry == 0 || [low, high] == hash {
@@ -113,7 +140,7 @@ mod tests {
             for offset in 0..20_000 {
                 let key = random.below(8_000).to_string();
                 let known = expected.contains_key(&key);
-                let taken = map.put(key.as_bytes(), Offset(offset));
+                let taken = map.put(map.hash(key.as_bytes()), Offset(offset));
                 assert_eq!(taken, known || expected.len() < map.most);
                 if taken {
                     expected.insert(key, Offset(offset));
@@ -121,7 +148,7 @@ mod tests {
             }
             assert_eq!(map.len(), expected.len());
             for key in (0..8_000).map(|key| key.to_string()) {
-                assert_eq!(map.get(key.as_bytes()), expected.get(&key).copied());
+                assert_eq!(map.get(map.hash(key.as_bytes())), expected.get(&key).copied());
             }
         }
     }
@@ -133,8 +160,8 @@ mod tests {
                 let mut map = OffsetMap::new(records, u64::MAX, load_factor, [5, 6]);
                 let keys = (0..records).map(|n| n.to_be_bytes());
                 let offsets = (0..).map(Offset);
-                assert!(keys.zip(offsets).all(|(key, offset)| map.put(&key, offset)));
-                assert_eq!(map.get(b""), None);
+                assert!(keys.zip(offsets).all(|(key, offset)| map.put(map.hash(&key), offset)));
+                assert_eq!(map.get(map.hash(b"")), None);
             }
         }
     }

@@ -7,11 +7,13 @@
 use std::collections::BTreeSet;
 
 use super::{
-    map::OffsetMap,
+    map::{KeyHash, OffsetMap},
     transactions::{Outcomes, is_in_transaction},
 };
 use crate::{
-    batch::{Filtered, Header, Marker, Record, Remains, filter, for_each_record, is_intact},
+    batch::{
+        Filtered, Header, Marker, Record, Remains, filter, for_each_record, for_each_run, is_intact,
+    },
     limits::DECOMPRESSED_BATCH_CAP_BYTES,
     planted::{Bug, is_planted},
     types::Offset,
@@ -133,11 +135,12 @@ pub(super) fn learn(
             continue;
         }
         let mut full_at = None;
-        for_each_record(batch, DECOMPRESSED_BATCH_CAP_BYTES, |header, record| {
-            let offset = record.offset(header);
-            let taken = record.key.is_none_or(|key| offset < from || map.put(key, offset));
-            full_at = (!taken).then_some(offset);
-            taken
+        for_each_run(batch, DECOMPRESSED_BATCH_CAP_BYTES, |run| {
+            full_at = run.iter().zip(map.prepare(run)).find_map(|(record, key)| {
+                let offset = record.offset(&header);
+                (offset >= from && !map.put(key?, offset)).then_some(offset)
+            });
+            full_at.is_none()
         })
         .map_err(|error| unreadable(&header, &error))?;
         if let Some(offset) = full_at {
@@ -174,8 +177,11 @@ pub(super) fn clean(
             cap_bytes: DECOMPRESSED_BATCH_CAP_BYTES,
         };
         let is_aborted = rules.outcomes.is_aborted(&header);
-        let judge =
-            |header: &Header, record: &Record<'_>| !is_aborted && rules.retains(header, record);
+        let judge = |run: &[Record<'_>], flags: &mut [bool]| {
+            for ((record, key), stays) in run.iter().zip(rules.map.prepare(run)).zip(flags) {
+                *stays = !is_aborted && rules.retains(&header, record, key);
+            }
+        };
         let left = filter(batch, &remains, judge, &mut cleaned.bytes)
             .map_err(|error| unreadable(&header, &error))?;
         cleaned.changed |= !matches!(left, Filtered::Whole(_));
@@ -204,12 +210,12 @@ fn is_needed_control(
 impl Rules {
     /// Kafka's `Cleaner.shouldRetainRecord`: nothing newer of the key is known, and the time of a
     /// tombstone or marker has not come.
-    fn retains(&self, header: &Header, record: &Record<'_>) -> bool {
+    fn retains(&self, header: &Header, record: &Record<'_>, key: Option<KeyHash>) -> bool {
         let offset = record.offset(header);
         if offset >= self.end {
             return true;
         }
-        let Some(key) = record.key else { return false };
+        let Some(key) = key else { return false };
         let newest = self.map.get(key).is_none_or(|last| offset >= last);
         let due = header.delete_horizon_ms().is_some_and(|horizon_ms| self.now_ms >= horizon_ms);
         let due = due || is_planted(Bug::DropTombstonesAtOnce);

@@ -10,7 +10,7 @@ use super::{Read, cold, read, seek};
 use crate::{
     batch::{
         CodecError, Header, RecordError, TimestampedOffset, first_at_or_after,
-        first_with_max_timestamp, record_bytes, validate,
+        first_with_max_timestamp, with_valid_records,
     },
     error::{Error, Kind, Result},
     io::{Env, buf::Chain},
@@ -220,10 +220,8 @@ fn find_within(
     wanted: Wanted,
     cap_bytes: usize,
 ) -> std::result::Result<Option<TimestampedOffset>, RecordError> {
-    validate(header, payload, cap_bytes)?;
-    let records = record_bytes(header, payload, cap_bytes)?;
-    match wanted {
-        Wanted::AtOrAfter(ms) => first_at_or_after(header, &records, ms, log_start),
-        Wanted::Newest => first_with_max_timestamp(header, &records),
-    }
+    with_valid_records(header, payload, cap_bytes, |records| match wanted {
+        Wanted::AtOrAfter(ms) => first_at_or_after(header, records, ms, log_start),
+        Wanted::Newest => first_with_max_timestamp(header, records),
+    })
 }

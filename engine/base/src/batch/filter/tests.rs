@@ -61,7 +61,10 @@ fn told(batch: &[u8]) -> Vec<Told> {
 /// Filters by offset; the result is intact and says of itself what is in it.
 fn filtered(batch: &[u8], remains: &Remains, stays: impl Fn(i64) -> bool) -> (Filtered, Vec<u8>) {
     let mut out = b"before".to_vec();
-    let retain = |header: &Header, record: &Record<'_>| stays(record.offset(header).0);
+    let header = Header::from_prefix(batch).expect("a header");
+    let retain = |run: &[Record<'_>], flags: &mut [bool]| {
+        run.iter().zip(flags).for_each(|(record, flag)| *flag = stays(record.offset(&header).0));
+    };
     let outcome = filter(batch, remains, retain, &mut out).expect("readable");
     let left = out.split_off(6);
     assert_eq!(out, b"before");
@@ -189,16 +192,17 @@ fn what_cannot_be_read_is_an_error_and_leaves_nothing_behind() {
         let mut out = Vec::new();
         let small = Remains { cap_bytes: 100, ..PLAIN };
         if codec != Codec::None {
-            filter(&good, &small, |_, _| true, &mut out).expect_err("over the cap");
+            filter(&good, &small, |_, stays| stays.fill(true), &mut out).expect_err("over the cap");
         }
         let mut miscounted = Header::from_prefix(&good).expect("whole");
         for count in [1, RECORDS + 1] {
             miscounted.record_count = i32::try_from(count).expect("small");
             let batch = [&miscounted.encode()[..], &good[HEADER_BYTES..]].concat();
-            filter(&batch, &PLAIN, |_, _| true, &mut out).expect_err("the count is wrong");
+            filter(&batch, &PLAIN, |_, stays| stays.fill(true), &mut out)
+                .expect_err("the count is wrong");
             for_each_record(&batch, 1 << 20, |_, _| true).expect_err("here too");
         }
-        filter(&good[..30], &PLAIN, |_, _| true, &mut out).expect_err("cut");
+        filter(&good[..30], &PLAIN, |_, stays| stays.fill(true), &mut out).expect_err("cut");
         assert!(out.is_empty());
         assert!(!is_intact(&good[..30]) && !is_intact(&good[..good.len() - 1]));
         for at in 21..good.len() {

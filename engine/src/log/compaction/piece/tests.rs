@@ -99,7 +99,20 @@ fn a_full_map_ends_the_pass_within_a_batch_and_nothing_behind_is_touched() {
     let mut map = OffsetMap::new(9, 1 << 20, 0.9, [1, 2]);
     let learned = learn(&mut map, &Outcomes::default(), &piece, Offset(4)).expect("good");
     assert_eq!((learned.end, learned.stop, map.len()), (Offset(7), None, 3));
-    assert_eq!(map.get(b"b"), None);
+    assert_eq!(map.get(map.hash(b"b")), None);
+}
+
+#[test]
+fn a_batch_of_several_runs_is_judged_record_by_record() {
+    let keys = ["ab".repeat(20), "c".into(), "ab".repeat(20), "d".into()].concat();
+    let piece = batch(0, &keys);
+    // The first map holds three keys.
+    for (keys_bytes, end) in [(96, 81), (10_000, 82)] {
+        let rules = rules(&piece, keys_bytes);
+        assert_eq!(rules.end, Offset(end));
+        let cleaned = clean(&rules, &mut Unmarked::new(), &piece, Offset(100)).expect("good");
+        assert_eq!(shown(&cleaned), ["40c", "79a", "80b", "81d"]);
+    }
 }
 
 #[test]
@@ -119,7 +132,7 @@ fn a_transaction_ends_the_pass_if_it_is_open_or_finds_no_room() {
         scan_transactions(&mut outcomes, &piece, Offset(0)).expect("good");
         let learned = learn(&mut map, &outcomes, &piece, Offset(0)).expect("good");
         assert_eq!(learned, Learned { end: Offset(end), stop: Some(Stop::Undecided) });
-        assert_eq!(map.get(b"a"), Some(Offset(1)));
+        assert_eq!(map.get(map.hash(b"a")), Some(Offset(1)));
     }
 }
 
@@ -127,7 +140,7 @@ fn a_transaction_ends_the_pass_if_it_is_open_or_finds_no_room() {
 fn headers_stay_that_something_needs() {
     let piece = [batch(0, "a"), batch(1, "a"), batch(2, "a"), batch(3, "a-")].concat();
     let mut rules = rules(&piece, 10_000);
-    rules.map.put(b"a", Offset(9));
+    rules.map.put(rules.map.hash(b"a"), Offset(9));
     rules.named = vec![Offset(1)];
     let cleaned = clean(&rules, &mut Unmarked::new(), &piece, Offset(5)).expect("good");
     let left: Vec<_> = cleaned.headers.iter().map(|header| header.base_offset.0).collect();

@@ -129,7 +129,10 @@ impl<K: Fn(usize) -> bool> Intake<'_, K> {
                     && backpressure::has_credit(self.broker, key, batch.payload.len()) =>
             {
                 match batch.header.codec() {
-                    Some(Codec::None) => time_slice.count_batch(batch.payload.len()),
+                    // The batch may have been sent compressed, in more bytes or in fewer.
+                    Some(Codec::None) => {
+                        time_slice.count_batch(batch.payload.len().max(data.records.len()));
+                    }
                     _ => time_slice.count_unknown(),
                 }
                 group.add(key, batch, now_ms, started.join.slot(started.partitions.len()));

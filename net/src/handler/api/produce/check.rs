@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 
 use millrace_engine::{
-    batch::{self, Accepted, Begun, Codec, Header, Rejection, Rules},
+    batch::{self, Accepted, Begun, Codec, Compression, Header, Rejection, Rules},
     config::{CompressionType, TopicConfig},
     io::{Clock, Spawn, buf::Chain},
     limits::{BATCH_SHARE, DECOMPRESSED_BATCH_CAP_BYTES, QUICK_RECORDS_BYTES},
@@ -27,24 +27,11 @@ pub(super) enum Step {
     Long(Box<LongWork>),
 }
 
-/// The rest of a batch's check, then its recompression.
+/// The rest of a batch's check, and its recompression.
 pub(super) struct LongWork {
     begun: Begun,
     bytes: usize,
-    rules: Rules,
     now_ms: i64,
-    /// The codec and the level to change to.
-    wanted: Option<(Codec, Option<i32>)>,
-}
-
-impl LongWork {
-    fn finish(self) -> Checked {
-        let verdict = self.begun.finish().and_then(|accepted| match self.wanted {
-            None => Ok(accepted),
-            Some((codec, level)) => batch::recompress(&accepted, codec, level, &self.rules),
-        });
-        (verdict, self.now_ms)
-    }
 }
 
 /// Checks batches of one topic.
@@ -65,28 +52,16 @@ impl<'a> Checker<'a> {
         let pool_bytes = self.broker.shard.pool().full_budget_bytes();
         let strict = self.broker.config.check_records;
         let rules = Rules { strict, ..rules_of(self.config, self.version, pool_bytes) };
-        let wanted = self.recompression(records);
-        // A batch that goes to the pool anyway is also validated there.
-        let quick_bytes = if wanted.is_some() { 0 } else { QUICK_RECORDS_BYTES };
-        match batch::begin(records, &rules, now_ms, quick_bytes) {
-            Ok(Begun::Done(accepted)) if wanted.is_none() => Step::Done((Ok(accepted), now_ms)),
-            Ok(begun) => {
-                let bytes = records.len();
-                Step::Long(Box::new(LongWork { begun, bytes, rules, now_ms, wanted }))
-            }
+        match batch::begin(records, &rules, now_ms, QUICK_RECORDS_BYTES) {
+            Ok(Begun::Done(accepted)) => Step::Done((Ok(accepted), now_ms)),
+            Ok(begun) => Step::Long(Box::new(LongWork { begun, bytes: records.len(), now_ms })),
             Err(rejection) => Step::Done((Err(rejection), now_ms)),
         }
     }
 
-    /// The topic's codec and level, if the batch has another codec.
-    fn recompression(&self, records: &Chain) -> Option<(Codec, Option<i32>)> {
-        let codec = codec_of(self.config.compression_type)?;
-        let level = match codec {
-            Codec::Gzip => Some(self.config.compression_gzip_level).filter(|level| *level != -1),
-            Codec::Zstd => Some(self.config.compression_zstd_level),
-            _ => None,
-        };
-        (Header::from_chain(records, 0)?.codec() != Some(codec)).then_some((codec, level))
+    fn is_recompressed(&self, records: &Chain) -> bool {
+        let sent = Header::from_chain(records, 0).and_then(|header| header.codec());
+        compression_of(self.config).is_some_and(|wanted| sent != Some(wanted.codec))
     }
 
     /// Finishes `first` at the compute pool. If no other request waits for the pool, some of the
@@ -101,8 +76,8 @@ impl<'a> Checker<'a> {
         let mut steps = vec![(Step::Long(first), permit)];
         let mut time_slice = TimeSlice::new(env);
         for records in following.take(VALIDATED_TOGETHER_MAX - 1) {
-            // No budget covers a recompressed batch, so a request holds only one at a time.
-            if time_slice.is_over() || self.recompression(&records).is_some() {
+            // No budget covers a recompressed batch, so none is checked ahead.
+            if time_slice.is_over() || self.is_recompressed(&records) {
                 break;
             }
             let bytes = records.len().max(VALIDATION_BYTES_MIN);
@@ -112,7 +87,7 @@ impl<'a> Checker<'a> {
         let checks = steps.into_iter().map(async |(step, permit)| {
             let checked = match step {
                 Step::Done(checked) => checked,
-                Step::Long(work) => env.run_long(move || work.finish()).await,
+                Step::Long(work) => env.run_long(move || (work.begun.finish(), work.now_ms)).await,
             };
             drop(permit);
             checked
@@ -136,20 +111,24 @@ fn rules_of(config: &TopicConfig, version: i16, pool_bytes: usize) -> Rules {
         max_record_bytes: config.max_decompressed_message_bytes,
         // No setting bounds a batch, and a few KiB could ask for 2 GiB.
         decompressed_cap_bytes: DECOMPRESSED_BATCH_CAP_BYTES,
+        compression: compression_of(config),
         ..Rules::default()
     }
 }
 
-/// The codec that a topic insists on; `None` keeps batches as they were sent.
-fn codec_of(wanted: CompressionType) -> Option<Codec> {
-    match wanted {
-        CompressionType::Producer => None,
-        CompressionType::Uncompressed => Some(Codec::None),
-        CompressionType::Gzip => Some(Codec::Gzip),
-        CompressionType::Snappy => Some(Codec::Snappy),
-        CompressionType::Lz4 => Some(Codec::Lz4),
-        CompressionType::Zstd => Some(Codec::Zstd),
-    }
+/// `None` keeps batches as they were sent.
+fn compression_of(config: &TopicConfig) -> Option<Compression> {
+    let (codec, level) = match config.compression_type {
+        CompressionType::Producer => return None,
+        CompressionType::Uncompressed => (Codec::None, None),
+        CompressionType::Gzip => {
+            (Codec::Gzip, Some(config.compression_gzip_level).filter(|level| *level != -1))
+        }
+        CompressionType::Snappy => (Codec::Snappy, None),
+        CompressionType::Lz4 => (Codec::Lz4, None),
+        CompressionType::Zstd => (Codec::Zstd, Some(config.compression_zstd_level)),
+    };
+    Some(Compression { codec, level })
 }
 
 #[cfg(test)]
