@@ -13,7 +13,7 @@ use std::{
     io::{self, Read},
     net::{Shutdown, TcpStream},
     os::fd::{AsFd, BorrowedFd},
-    sync::Arc,
+    sync::{Arc, LazyLock},
     time::{Duration, Instant},
 };
 
@@ -47,6 +47,9 @@ use crate::wire::{
 
 /// Memory for the headers of requests that are being sent, in bytes; payload is not copied there.
 const HEADER_BUDGET_BYTES: usize = 8 << 20;
+
+/// All links reuse these buffers, because fresh pages cost more than a copy or the cipher.
+static BUFFERS: LazyLock<Pool> = LazyLock::new(|| Pool::new(256 << 20));
 
 /// A connection after its TLS handshake, ApiVersions exchange and SASL authentication.
 ///
@@ -281,15 +284,12 @@ impl Link {
         &mut self,
         id: i32,
         deadline: Instant,
-        pool: &Pool,
         admit: impl FnOnce(usize),
     ) -> Result<Chain> {
         self.awaited.take_if(|awaited| *awaited == id);
         let length = self.reader.receive_length(Some(deadline))?;
         admit(length);
-        self.reader
-            .receive_body(length, Some(pool))
-            .and_then(|frame| self.reader.check_id(id, frame))
+        self.reader.receive_body(length).and_then(|frame| self.reader.check_id(id, frame))
     }
 
     /// Whether the SASL session is due for renewal, which needs all responses to be read.
@@ -443,7 +443,7 @@ impl Reader {
     /// of the stream, `Protocol` for an impossible length.
     pub fn receive(&mut self, deadline: Option<Instant>) -> Result<Chain> {
         let length = self.receive_length(deadline)?;
-        self.receive_body(length, None)
+        self.receive_body(length)
     }
 
     fn receive_length(&mut self, deadline: Option<Instant>) -> Result<usize> {
@@ -458,7 +458,7 @@ impl Reader {
             .map_err(|error| invalid_length(&self.address, prefix, &error))
     }
 
-    fn receive_body(&mut self, length: usize, pool: Option<&Pool>) -> Result<Chain> {
+    fn receive_body(&mut self, length: usize) -> Result<Chain> {
         if let Some(tls) = &mut self.tls {
             return tls.take(&self.stream, length);
         }
@@ -466,7 +466,7 @@ impl Reader {
         while frame.len() < length {
             // Grows with bytes that arrived, whatever length the peer claims.
             let piece = (length - frame.len()).min(READ_CHUNK_BYTES);
-            let received = match pool.and_then(|pool| pool.take(piece)) {
+            let received = match BUFFERS.take(piece) {
                 Some(buffer) => receive_into(&self.stream, buffer, piece),
                 None => receive_exact(&self.stream, piece),
             };

@@ -4,16 +4,15 @@ use std::{
     collections::VecDeque,
     io::{self, ErrorKind, IoSlice, Read, Write},
     os::fd::{AsFd, BorrowedFd},
-    sync::LazyLock,
     time::Instant,
 };
 
 use millrace_base::{
-    io::buf::{Chain, Pool, TailBuf},
+    io::buf::{Chain, TailBuf},
     limits::FRAME_CAP_BYTES,
 };
 
-use super::{Link, invalid_response};
+use super::{BUFFERS, Link, invalid_response};
 use crate::{
     error::{ClientError, Kind, Result},
     wire::{DecodeError, Request, frame::response_length},
@@ -21,9 +20,6 @@ use crate::{
 
 /// The most reads of one socket before the others get their turn.
 const READS_IN_A_ROW: usize = 16;
-
-/// All links reuse these buffers, because fresh pages cost more than a copy.
-static BUFFERS: LazyLock<Pool> = LazyLock::new(|| Pool::new(256 << 20));
 
 /// Packs copies of bytes into shared buffers.
 #[derive(Default)]

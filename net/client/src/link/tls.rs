@@ -7,18 +7,15 @@ use std::{
     io::{self, Read, Write},
     net::TcpStream,
     sync::{
-        Arc, LazyLock, Mutex, MutexGuard, PoisonError,
+        Arc, Mutex, MutexGuard, PoisonError,
         atomic::{AtomicBool, Ordering},
     },
     time::Instant,
 };
 
-use millrace_base::io::{
-    buf::{Chain, Pool},
-    net::send_last,
-};
+use millrace_base::io::{buf::Chain, net::send_last};
 
-use super::set_read_deadline;
+use super::{BUFFERS, set_read_deadline};
 use crate::{
     error::{ClientError, Kind, Result},
     security::tls::{ChainBuilder, Session},
@@ -32,9 +29,6 @@ const RECORD_BYTES: usize = 17 << 10;
 
 /// The most that one read takes from the socket. With a record that has begun, it fits a buffer.
 const READ_BYTES_MAX: usize = BUFFER_BYTES - RECORD_BYTES;
-
-/// All links reuse these buffers, because fresh pages cost more than the cipher.
-static BUFFERS: LazyLock<Pool> = LazyLock::new(|| Pool::new(64 << 20));
 
 /// The session of both halves. It is closed when the last of them is dropped.
 struct SharedSession {

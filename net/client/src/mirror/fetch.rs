@@ -3,15 +3,12 @@
 use std::{
     collections::HashMap,
     ops::Range,
-    sync::{Arc, LazyLock},
+    sync::Arc,
     thread,
     time::{Duration, Instant},
 };
 
-use millrace_base::{
-    io::buf::{Chain, Pool},
-    types::TopicId,
-};
+use millrace_base::{io::buf::Chain, types::TopicId};
 
 use super::{Connection, Leader, checked};
 use crate::{
@@ -32,9 +29,6 @@ const TOPIC_IDS_SINCE: i16 = 13;
 
 /// A longer throttle is left to the broker to enforce.
 const THROTTLE_MAX: Duration = Duration::from_secs(300);
-
-/// Reused by all connections. Memory from the allocator would cost a page fault for every page.
-static BUFFERS: LazyLock<Pool> = LazyLock::new(|| Pool::new(64 << 20));
 
 /// What a fetch returned for one partition.
 #[derive(Clone, Debug, Default)]
@@ -109,7 +103,7 @@ impl Connection {
         sent: SentFetch,
         admit: impl FnOnce(usize),
     ) -> Result<Vec<Result<Chunk>>> {
-        let frame = self.link.receive_admitted(sent.id, self.deadline(), &BUFFERS, admit)?;
+        let frame = self.link.receive_admitted(sent.id, self.deadline(), admit)?;
         let response = self.link.read::<FetchRequest<'_>>(&frame, sent.version)?;
         checked(response.error_code)?;
         if sent.version >= CLIENT_THROTTLES_SINCE {
