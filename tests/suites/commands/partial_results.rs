@@ -361,8 +361,9 @@ fn no_command_acts_as_if_what_it_may_not_see_were_absent() {
 #[test]
 fn a_slow_reader_does_not_use_up_the_idle_limit() {
     let broker = Broker::start(Options::default().with_shards(1));
-    // Each record is larger than a pipe's buffer.
-    done(&broker, &["produce", "t"], &format!("{}\n", "x".repeat(100_000)).repeat(6));
+    // Each record is larger than a pipe's buffer, and has a batch of its own.
+    let lines = format!("{}\n", "x".repeat(100_000)).repeat(6);
+    done(&broker, &["produce", "t", "--batch-size", "16k"], &lines);
     let line = "consume t --from-beginning --timeout-ms 200 --consumer-property max.poll.records=1 \
                 --consumer-property default.api.timeout.ms=3000 -b";
     eventually("all records are printed", || {

@@ -2,7 +2,7 @@
 
 use std::{
     fs,
-    io::{BufRead, BufReader, Read},
+    io::{BufRead, BufReader, Read, Write},
     net::SocketAddr,
     process::{Child, Stdio},
     time::{Duration, Instant},
@@ -38,6 +38,42 @@ fn a_record_that_is_refused_is_so_with_its_own_reason() {
     let produce = ["produce", "--topic=t", "--bootstrap-server", &broker.bootstrap()];
     let complaint = failed(&produce, "no key\n");
     assert!(complaint.contains("cannot accept message without key"), "{complaint}");
+}
+
+#[test]
+fn a_line_is_sent_while_the_input_stays_open() {
+    let broker = Broker::start(Options::default().with_shards(1));
+    done(&broker, &["topics", "create", "t"], "");
+    let mut command = millrace(binary());
+    command.args(["produce", "t", "-b", &broker.bootstrap()]).stdin(Stdio::piped());
+    kernel::end_with_parent(&mut command);
+    let mut producer = command.spawn().expect("it runs");
+    let mut input = producer.stdin.take().expect("piped above");
+    for (typed, count, sent) in [("one\ntw", "1", "one\n"), ("o\n", "2", "one\ntwo\n")] {
+        input.write_all(typed.as_bytes()).expect("it reads");
+        assert_eq!(consumed(&broker, "t", &["--from-beginning", "--max-messages", count]), sent);
+    }
+    drop(input);
+    assert!(producer.wait().expect("our own child").success());
+}
+
+#[test]
+fn a_topic_with_small_batches_gets_all_lines_that_fit_in_order() {
+    let broker = Broker::start(Options::default().with_shards(1));
+    let lines = String::from_iter((0..3_000).map(|it| format!("{it:0100}\n")));
+    let input = format!("{lines}{}\n", "x".repeat(30_000));
+    let server = broker.bootstrap();
+    for (topic, flags) in [
+        ("split", "--acks all"),
+        ("unsplit", "--acks 1"),
+        ("small-buffer", "--producer-property buffer.memory=50000"),
+    ] {
+        done(&broker, &["topics", "create", topic, "--config", "max.message.bytes=20000"], "");
+        let line = format!("produce {topic} -b {server} {flags}");
+        let complaint = failed(&Vec::from_iter(line.split(' ')), &input);
+        assert!(complaint.contains(" 1 of 3001 records failed"), "{complaint}");
+        assert!(consumed(&broker, topic, &["--from-beginning", "-e"]) == lines, "{topic}");
+    }
 }
 
 #[test]

@@ -2,10 +2,7 @@
 //!
 //! A first pass finds the corrupt parts and the outcomes of transactions, before anything is sent.
 
-use std::{
-    path::{Path, PathBuf},
-    sync::Arc,
-};
+use std::path::{Path, PathBuf};
 
 use clap::Args;
 use millrace_engine::{
@@ -188,7 +185,8 @@ impl Restore {
         config.max_request_size = config.buffer_memory;
         let file = self.command_config.as_deref();
         let security = self.bootstrap.configure(&mut config, file, ("", &[]))?;
-        let (producer, tally) = (Producer::connect_secured(config, &security)?, Tally::start());
+        let producer = Producer::connect_secured(config, &security)?;
+        let tally = Tally::start(&producer);
         let counts = self.select(fates, |header, record| {
             if tally.has_failures() {
                 return Err(Failure::line("a record has failed"));
@@ -203,10 +201,7 @@ impl Restore {
                 value: record.value,
                 headers: &headers,
             };
-            let theirs = Arc::clone(&tally);
-            tally.began();
-            let sent = producer.send(&record, Some(Box::new(move |it| theirs.take(&it))));
-            Ok(sent.inspect_err(|error| tally.failed(error))?)
+            Ok(producer.send(&record, None).inspect_err(|error| tally.add(1, Some(error)))?)
         });
         producer.flush();
         let advice = match self.partition {

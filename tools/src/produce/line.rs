@@ -40,7 +40,7 @@ impl Layout {
                     parts.headers = parse_headers(headers, number)?;
                     rest = behind;
                 }
-                None => self.tolerate(&format!("line {number} has no headers delimiter"))?,
+                None => self.tolerate(number, "headers delimiter")?,
             }
         }
         if let Some(separator) = &self.key_separator {
@@ -49,7 +49,7 @@ impl Layout {
                     parts.key = self.or_null(key);
                     rest = behind;
                 }
-                None => self.tolerate(&format!("line {number} has no key separator"))?,
+                None => self.tolerate(number, "key separator")?,
             }
         }
         parts.value = self.or_null(rest);
@@ -61,13 +61,13 @@ impl Layout {
         (!null).then_some(field)
     }
 
-    fn tolerate(&self, what: &str) -> Outcome {
+    fn tolerate(&self, number: u64, missing: &str) -> Outcome {
         if self.ignore_error {
             return Ok(());
         }
         let advice =
             "add one, or pass --property ignore.error=true to send the whole line as the value";
-        Err(Failure::line(format!("{what}; {advice}")))
+        Err(Failure::line(format!("line {number} has no {missing}; {advice}")))
     }
 }
 
@@ -84,10 +84,8 @@ fn parse_headers(text: &[u8], number: u64) -> Outcome<Vec<Header<'_>>> {
 }
 
 fn split_once<'a>(text: &'a [u8], separator: &[u8]) -> Option<(&'a [u8], &'a [u8])> {
-    if separator.is_empty() {
-        return None;
-    }
-    let at = text.windows(separator.len()).position(|window| window == separator)?;
+    let first = separator.first()?;
+    let at = text.windows(separator.len()).position(|it| it[0] == *first && it == separator)?;
     Some((text.get(..at)?, text.get(at + separator.len()..)?))
 }
 

@@ -22,6 +22,8 @@ impl LineEnd {
             Self::Any => &[b"\r\n", b"\n", b"\r"],
         };
         let text = ends.iter().find_map(|end| input.strip_suffix(*end)).unwrap_or(input);
-        text.split(move |byte| self == Self::Any && *byte == b'\r')
+        // One part needs no search.
+        let is_whole = self != Self::Any || !text.contains(&b'\r');
+        text.splitn(if is_whole { 1 } else { usize::MAX }, |byte| *byte == b'\r')
     }
 }

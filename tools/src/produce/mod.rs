@@ -7,9 +7,8 @@ mod line_end;
 pub(crate) mod tally;
 
 use std::{
-    io::{self, BufRead},
+    io::{self, BufRead, BufReader},
     path::PathBuf,
-    sync::Arc,
     time::{Duration, Instant},
 };
 
@@ -31,6 +30,16 @@ use crate::{
     failure::{Failure, Outcome},
     quantity, settings,
 };
+
+/// What a pipe holds. A read returns what is there, so a single line does not wait.
+const INPUT_BYTES: usize = 64 << 10;
+
+/// The default of `batch.size`. With Kafka's, the requests of a large input cost more than its
+/// records.
+const BATCH_BYTES: usize = 256 << 10;
+
+/// Stands for a `batch.size` that no setting has given.
+const UNSET: usize = usize::MAX;
 
 /// Send each line of standard input as a record
 #[derive(Debug, Args)]
@@ -71,7 +80,8 @@ pub(crate) struct Produce {
         default_missing_value = "gzip"
     )]
     compression_type: Option<String>,
-    /// Maximum batch size in bytes, or with a unit such as 16k or 1MiB (batch.size)
+    /// Maximum batch size in bytes, or with a unit such as 16k or 1MiB (batch.size) [default:
+    /// 256KiB, or 16KiB without idempotence and in kafka-console-producer]
     #[arg(long, visible_alias = "max-partition-memory-bytes", value_parser = quantity::bytes)]
     batch_size: Option<usize>,
     /// How long a batch waits for more records, in ms or with a unit such as 1s (linger.ms)
@@ -123,7 +133,7 @@ impl Produce {
         let connect = || Producer::connect_secured(config.clone(), &security);
         let producer = self.bootstrap.startup().connect(config.max_block_ms, connect)?;
         let explain = |error| with_quorum_state(error, &config.client, &security);
-        let tally = Tally::start();
+        let tally = Tally::start(&producer);
         let sent = self.send_lines(&producer, (&layout, &encoders), &headers, &tally, &explain);
         producer.flush();
         drop(producer);
@@ -136,10 +146,10 @@ impl Produce {
         producer: &Producer,
         (layout, encoders): (&Layout, &Encoders),
         headers: &[(String, String)],
-        tally: &Arc<Tally>,
+        tally: &Tally,
         explain: &dyn Fn(ClientError) -> ClientError,
     ) -> Outcome {
-        let mut input = io::stdin().lock();
+        let mut input = BufReader::with_capacity(INPUT_BYTES, io::stdin().lock());
         let mut text = Vec::new();
         let (start, mut sent) = (Instant::now(), 0);
         loop {
@@ -185,27 +195,16 @@ impl Produce {
         &self,
         producer: &Producer,
         record: &ProducerRecord<'_>,
-        tally: &Arc<Tally>,
+        tally: &Tally,
     ) -> Result<(), ClientError> {
-        tally.began();
-        let told = tally.clone();
-        let queued = if self.sync {
-            producer.send_and_wait(record).map(|_| tally.delivered())
-        } else {
-            producer.send(record, Some(Box::new(move |result| told.take(&result))))
+        let sent = match self.sync {
+            true => producer.send_and_wait(record).map(|_| tally.add(1, None)),
+            false => producer.send(record, None),
         };
-        match queued {
-            Ok(()) => Ok(()),
-            // The next record may well be fine.
-            Err(error) if error.kind() == Kind::Invalid && self.partition.is_none() => {
-                tally.failed(&error);
-                Ok(())
-            }
-            Err(error) => {
-                tally.failed(&error);
-                Err(error)
-            }
-        }
+        let Err(error) = sent else { return Ok(()) };
+        tally.add(1, Some(&error));
+        // The next record may well be fine.
+        if error.kind() == Kind::Invalid && self.partition.is_none() { Ok(()) } else { Err(error) }
     }
 
     /// Sleeps until record number `sent` is due.
@@ -253,6 +252,7 @@ impl Produce {
     /// Settings, weakest first: defaults, profile, file, properties, flags of their own.
     fn config(&self) -> Outcome<(ProducerConfig, ClientSecurity)> {
         let mut config = ProducerConfig::new(DEFAULT_SERVERS);
+        let kafkas_batch_bytes = std::mem::replace(&mut config.batch_size, UNSET);
         let properties = ("--producer-property", &self.producer_property[..]);
         let security =
             self.bootstrap.configure(&mut config, self.command_config.as_deref(), properties)?;
@@ -260,9 +260,13 @@ impl Produce {
         for (name, value) in flags {
             value.as_ref().map_or(Ok(()), |value| config.set(name, value))?;
         }
-        if let Some(batch_size) = self.batch_size {
-            config.batch_size = batch_size;
-        }
+        // A batch above the topic's limit is split. Only idempotence keeps the order then.
+        let may_grow = config.idempotent() && !self.bootstrap.startup().waits();
+        config.batch_size = match self.batch_size.unwrap_or(config.batch_size) {
+            UNSET if may_grow => (config.buffer_memory / 8).clamp(kafkas_batch_bytes, BATCH_BYTES),
+            UNSET => kafkas_batch_bytes,
+            given => given,
+        };
         if let Some(linger_ms) = self.linger_ms {
             config.linger_ms = linger_ms;
         }

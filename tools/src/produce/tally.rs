@@ -1,4 +1,4 @@
-//! Counts sent, acknowledged and failed records, and shows progress on a terminal.
+//! Counts acknowledged and failed records, and shows progress on a terminal.
 
 use std::{
     io::{self, IsTerminal, Write},
@@ -10,10 +10,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use millrace_net::client::{
-    error::{ClientError, Result},
-    producer::RecordMetadata,
-};
+use millrace_net::client::{error::ClientError, producer::Producer};
 
 use crate::failure::{Failure, Outcome};
 
@@ -22,7 +19,6 @@ const SHOW_EVERY: Duration = Duration::from_millis(200);
 
 /// Counters that the producer's threads add to.
 pub(crate) struct Tally {
-    sent: AtomicU64,
     delivered: AtomicU64,
     failed: AtomicU64,
     first_error: Mutex<Option<ClientError>>,
@@ -32,10 +28,10 @@ pub(crate) struct Tally {
 }
 
 impl Tally {
-    /// Counts from zero; shows progress if standard error is a terminal and the input is none.
-    pub(crate) fn start() -> Arc<Self> {
+    /// Counts the records of `producer` that have no callback. Shows progress if standard error is
+    /// a terminal and the input is none.
+    pub(crate) fn start(producer: &Producer) -> Arc<Self> {
         let tally = Arc::new(Self {
-            sent: AtomicU64::new(0),
             delivered: AtomicU64::new(0),
             failed: AtomicU64::new(0),
             first_error: Mutex::new(None),
@@ -43,6 +39,8 @@ impl Tally {
             over: AtomicBool::new(false),
             start: Instant::now(),
         });
+        let theirs = tally.clone();
+        producer.observe(Box::new(move |records, error| theirs.add(records, error)));
         if tally.shows {
             let shown = tally.clone();
             thread::spawn(move || {
@@ -55,28 +53,13 @@ impl Tally {
         tally
     }
 
-    /// A record is about to be sent.
-    pub(crate) fn began(&self) {
-        self.sent.fetch_add(1, Ordering::Relaxed);
-    }
-
-    /// A record arrived.
-    pub(crate) fn delivered(&self) {
-        self.delivered.fetch_add(1, Ordering::Relaxed);
-    }
-
-    /// A record did not arrive.
-    pub(crate) fn failed(&self, error: &ClientError) {
-        self.failed.fetch_add(1, Ordering::Relaxed);
-        let mut first = self.first_error.lock().unwrap_or_else(PoisonError::into_inner);
-        first.get_or_insert_with(|| error.clone());
-    }
-
-    /// A record's fate.
-    pub(crate) fn take(&self, result: &Result<RecordMetadata>) {
-        match result {
-            Ok(_) => self.delivered(),
-            Err(error) => self.failed(error),
+    /// Counts `records` as acknowledged, or as failed with `error`.
+    pub(crate) fn add(&self, records: usize, error: Option<&ClientError>) {
+        let counter = if error.is_some() { &self.failed } else { &self.delivered };
+        counter.fetch_add(records as u64, Ordering::Relaxed);
+        if let Some(error) = error {
+            let mut first = self.first_error.lock().unwrap_or_else(PoisonError::into_inner);
+            first.get_or_insert_with(|| error.clone());
         }
     }
 
@@ -112,7 +95,7 @@ impl Tally {
         if failed == 0 {
             return Ok(());
         }
-        let sent = self.sent.load(Ordering::Relaxed);
+        let sent = failed + self.delivered.load(Ordering::Relaxed);
         let first = self.first_error.lock().unwrap_or_else(PoisonError::into_inner);
         let reason = first.clone().map(|error| explain(error).to_string()).unwrap_or_default();
         Err(Failure::line(format!("{failed} of {sent} records failed: {reason}")))

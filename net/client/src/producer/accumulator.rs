@@ -55,13 +55,17 @@ pub struct Done<O = Callback> {
     batch: Batch<O>,
     topic: Arc<str>,
     partition: i32,
-    result: Result<Appended>,
+    pub(super) result: Result<Appended>,
 }
 
 impl<O> Done<O> {
     /// What [`Accumulator::told`] wants.
     pub(super) fn serial(&self) -> u64 {
         self.batch.serial
+    }
+
+    pub(super) fn unowned_records(&self) -> usize {
+        self.batch.pending.iter().filter(|it| it.owner.is_none()).count()
     }
 
     /// Returns the batch's result, and each record's owner and timings.
@@ -364,7 +368,9 @@ impl<O> Accumulator<O> {
             (ErrorCode::DuplicateSequenceNumber, Some(_)) => {
                 return Some(self.succeed(batch, Appended::UNKNOWN_OFFSET));
             }
-            (ErrorCode::MessageTooLarge, _) if batch.pending.len() > 1 => {
+            (ErrorCode::MessageTooLarge | ErrorCode::RecordListTooLarge, _)
+                if batch.pending.len() > 1 =>
+            {
                 return self.split(batch);
             }
             (ErrorCode::OutOfOrderSequenceNumber, Some(stamp)) => {

@@ -22,10 +22,9 @@ use super::{
     accumulator::{Added, Done, Verdict},
     batch::{Appended, Batch},
     control::new_producer_id,
+    place,
     request::{Contents, PRODUCE_VERSION_CAP, ProduceOutcome, Request, invalid_response, places},
-    slot_of,
     state::{State, Work},
-    wall_ms,
 };
 use crate::{
     config::{Acks, ProducerConfig},
@@ -35,9 +34,6 @@ use crate::{
     security::ClientSecurity,
     wire::ApiKey,
 };
-
-/// How long one look at the wall clock serves: it costs as much as the copy of a record.
-const TIMESTAMP_LASTS: Duration = Duration::from_micros(100);
 
 /// A single-threaded producer for a fixed list of topics. Each record carries a caller-defined
 /// ticket `T`, which is returned with the record's result.
@@ -59,8 +55,6 @@ pub struct DirectProducer<T> {
     upkeep_at: Instant,
     /// From when a failure makes it ask for the leaders before that.
     lookup_from: Instant,
-    /// The timestamp in ms that records get, and until when.
-    timestamp: (i64, Instant),
     scratch: Vec<u8>,
 }
 
@@ -167,7 +161,6 @@ impl<T> DirectProducer<T> {
             done: Vec::new(),
             upkeep_at: Instant::now(),
             lookup_from: Instant::now(),
-            timestamp: (wall_ms(), Instant::now()),
             scratch: Vec::new(),
         };
         leaders.into_iter().try_for_each(|node| producer.open(node))?;
@@ -219,12 +212,8 @@ impl<T> DirectProducer<T> {
         ticket: T,
     ) -> Result<bool> {
         let topic = &*self.topics[self.next_topic];
-        let place = ProducerRecord { topic, key, value, headers, ..ProducerRecord::default() };
-        if now >= self.timestamp.1 {
-            self.timestamp = (wall_ms(), now + TIMESTAMP_LASTS);
-        }
-        let record = place.stamped(self.timestamp.0);
-        let slot = slot_of(&mut self.state, now, &place, record.timestamp_ms)?;
+        let given = ProducerRecord { topic, key, value, headers, ..ProducerRecord::default() };
+        let (slot, record) = place(&mut self.state, now, &given)?;
         self.last_slot = Some(slot);
         let is_queued =
             self.state.queues.add(now, slot, &record, &mut Some(ticket))? != Added::Full;

@@ -17,12 +17,13 @@ mod sender;
 pub(crate) mod sequences;
 mod state;
 mod transactional;
+mod wall_clock;
 
 use std::{
     hash::{BuildHasher, RandomState},
     sync::{Arc, MutexGuard, mpsc},
     thread::JoinHandle,
-    time::{Duration, Instant, SystemTime, UNIX_EPOCH},
+    time::{Duration, Instant},
 };
 
 use accumulator::Added;
@@ -32,7 +33,8 @@ pub(super) use control::new_producer_id;
 pub use direct::DirectProducer;
 use millrace_base::batch::{NewRecord, NewRecordHeader};
 pub(super) use request::PRODUCE_VERSION_CAP;
-use state::{Shared, State, Transactional};
+use state::{Observer, Shared, State, Transactional};
+pub(super) use wall_clock::wall_ms;
 
 use super::{
     config::ProducerConfig,
@@ -56,12 +58,6 @@ pub struct ProducerRecord<'a> {
     pub value: Option<&'a [u8]>,
     /// Its headers, in order.
     pub headers: &'a [NewRecordHeader<'a>],
-}
-
-impl<'a> ProducerRecord<'a> {
-    fn stamped(&self, timestamp_ms: i64) -> NewRecord<'a> {
-        NewRecord { timestamp_ms, key: self.key, value: self.value, headers: self.headers }
-    }
 }
 
 /// A producer; may be shared between threads.
@@ -110,6 +106,13 @@ impl Producer {
         self.shared.lock().queues.batching = batching;
     }
 
+    /// Calls `observer` for each finished batch, with its number of records that have no callback,
+    /// and with its error. This costs nothing per record. Only the first observer is kept.
+    #[doc(hidden)]
+    pub fn observe(&self, observer: Observer) {
+        self.shared.observer.get_or_init(|| observer);
+    }
+
     /// Returns what has been sent, and for how long the brokers have throttled it.
     #[must_use]
     pub fn request_totals(&self) -> RequestTotals {
@@ -125,17 +128,15 @@ impl Producer {
     /// `max.block.ms`; the broker's refusal to describe the topic.
     pub fn send(&self, record: &ProducerRecord<'_>, callback: Option<Callback>) -> Result<()> {
         let mut callback = callback;
-        let config = &self.shared.config;
-        let began = Instant::now();
-        let deadline = began + Duration::from_millis(config.max_block_ms);
-        let encoded = record.stamped(record.timestamp_ms.unwrap_or_else(wall_ms));
-        let mut state = self.known_topic(record.topic, deadline)?;
-        let slot = slot_of(&mut state, began, record, encoded.timestamp_ms)?;
+        let mut deadline = None;
+        let mut state = self.known_topic(record.topic, &mut deadline)?;
+        let mut now = Instant::now();
+        let (slot, encoded) = place(&mut state, now, record)?;
         loop {
             if state.stopped {
                 return Err(closed());
             }
-            match state.queues.add(Instant::now(), slot, &encoded, &mut callback)? {
+            match state.queues.add(now, slot, &encoded, &mut callback)? {
                 Added::Waiting { wake } => {
                     if wake {
                         self.shared.wake_senders(&state);
@@ -147,11 +148,13 @@ impl Producer {
                 }
                 Added::Full => {
                     self.shared.wake_senders(&state);
-                    let (next, in_time) = self.shared.wait_as_caller(state, deadline);
+                    let (next, in_time) = self.block(state, &mut deadline);
                     if !in_time {
-                        return Err(buffer_full(next.queues.refusal(), config.max_block_ms));
+                        let max_block_ms = self.shared.config.max_block_ms;
+                        return Err(buffer_full(next.queues.refusal(), max_block_ms));
                     }
                     state = next;
+                    now = Instant::now();
                 }
             }
         }
@@ -176,8 +179,7 @@ impl Producer {
     /// # Errors
     /// As [`Producer::send`].
     pub fn partitions(&self, topic: &str) -> Result<usize> {
-        let deadline = Instant::now() + Duration::from_millis(self.shared.config.max_block_ms);
-        let state = self.known_topic(topic, deadline)?;
+        let state = self.known_topic(topic, &mut None)?;
         Ok(state.topics.get(topic).map_or(0, |found| found.slots.len()))
     }
 
@@ -247,8 +249,22 @@ impl Producer {
         self.shared.tell(done);
     }
 
+    /// Waits for progress. A call's first wait sets its `deadline` from `max.block.ms`.
+    fn block<'s>(
+        &self,
+        state: MutexGuard<'s, State>,
+        deadline: &mut Option<Instant>,
+    ) -> (MutexGuard<'s, State>, bool) {
+        let limit = Duration::from_millis(self.shared.config.max_block_ms);
+        self.shared.wait_as_caller(state, *deadline.get_or_insert_with(|| Instant::now() + limit))
+    }
+
     /// The state, once the topic's partitions are known.
-    fn known_topic(&self, topic: &str, deadline: Instant) -> Result<MutexGuard<'_, State>> {
+    fn known_topic(
+        &self,
+        topic: &str,
+        deadline: &mut Option<Instant>,
+    ) -> Result<MutexGuard<'_, State>> {
         let mut state = self.shared.lock();
         loop {
             if state.stopped {
@@ -262,7 +278,7 @@ impl Producer {
                 return Err(error);
             }
             self.shared.wake_control();
-            let (next, in_time) = self.shared.wait_as_caller(state, deadline);
+            let (next, in_time) = self.block(state, deadline);
             if !in_time {
                 return Err(unknown_topic(topic, failure, self.shared.config.max_block_ms));
             }
@@ -277,18 +293,21 @@ impl Drop for Producer {
     }
 }
 
-fn slot_of<O>(
+/// Chooses the queue and the timestamp of `record`.
+fn place<'a, O>(
     state: &mut State<O>,
     now: Instant,
-    record: &ProducerRecord<'_>,
-    timestamp_ms: i64,
-) -> Result<usize> {
+    record: &ProducerRecord<'a>,
+) -> Result<(usize, NewRecord<'a>)> {
+    let timestamp_ms = record.timestamp_ms.unwrap_or_else(|| state.wall_clock.ms(now));
+    let stamped =
+        NewRecord { timestamp_ms, key: record.key, value: record.value, headers: record.headers };
     let Some(topic) = state.topics.get_mut(record.topic) else { return Err(closed()) };
     let is_sticky = record.partition.is_none() && topic.partitioner.is_sticky(record.key);
     if let Some(sticky) = topic.sticky.filter(|_| is_sticky)
-        && let Some(slot) = state.queues.stay_on(now, sticky, &record.stamped(timestamp_ms))
+        && let Some(slot) = state.queues.stay_on(now, sticky, &stamped)
     {
-        return Ok(slot);
+        return Ok((slot, stamped));
     }
     let count = topic.slots.len();
     let chosen = record.partition.or_else(|| {
@@ -306,7 +325,7 @@ fn slot_of<O>(
     if is_sticky {
         topic.sticky = Some(state.queues.stick_to(now, slot));
     }
-    Ok(slot)
+    Ok((slot, stamped))
 }
 
 fn buffer_full(refusal: Option<&ClientError>, max_block_ms: u64) -> ClientError {
@@ -336,9 +355,4 @@ fn unknown_topic(topic: &str, failure: Option<ClientError>, max_block_ms: u64) -
 
 fn closed() -> ClientError {
     ClientError::new(Kind::Closed, "the producer is closed")
-}
-
-pub(super) fn wall_ms() -> i64 {
-    let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    i64::try_from(since.as_millis()).unwrap_or(i64::MAX)
 }

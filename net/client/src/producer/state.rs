@@ -5,7 +5,7 @@
 
 use std::{
     collections::{BTreeMap, VecDeque},
-    sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError},
+    sync::{Arc, Condvar, Mutex, MutexGuard, OnceLock, PoisonError},
     time::{Duration, Instant},
 };
 
@@ -13,6 +13,7 @@ use super::{
     accumulator::{Accumulator, Done, Sticky, Verdict},
     batch::{Batch, Callback},
     batching::RequestTotals,
+    wall_clock::WallClock,
 };
 use crate::{
     cluster::Cluster,
@@ -23,6 +24,9 @@ use crate::{
     partitioner::Partitioner,
     security::ClientSecurity,
 };
+
+/// See [`Producer::observe`](super::Producer::observe).
+pub(super) type Observer = Box<dyn Fn(usize, Option<&ClientError>) + Send + Sync>;
 
 /// A topic that records are sent to.
 #[derive(Debug)]
@@ -82,6 +86,7 @@ pub(crate) struct State<O = Callback> {
     pub(crate) stopped: bool,
     /// What has been sent.
     pub(crate) totals: RequestTotals,
+    pub(super) wall_clock: WallClock,
     /// The longest throttle time that is honoured.
     throttle_max_ms: u64,
     /// Reused memory for the slots of a request.
@@ -119,6 +124,7 @@ pub(crate) struct Shared {
     pub(crate) security: ClientSecurity,
     /// `None` for a producer without transactions.
     pub(crate) transactional: Option<Transactional>,
+    pub(super) observer: OnceLock<Observer>,
     state: Mutex<State>,
     /// Senders wait here.
     work: Condvar,
@@ -147,6 +153,7 @@ impl Shared {
             config,
             security,
             transactional,
+            observer: OnceLock::new(),
             work: Condvar::new(),
             control: Condvar::new(),
             progress: Condvar::new(),
@@ -250,6 +257,9 @@ impl Shared {
         if done.is_empty() {
             return;
         }
+        if let Some(observer) = self.observer.get() {
+            done.iter().for_each(|it| observer(it.unowned_records(), it.result.as_ref().err()));
+        }
         let serials: Vec<u64> = done.into_iter().map(Done::tell).collect();
         let mut state = self.lock();
         serials.into_iter().for_each(|serial| state.queues.told(serial));
@@ -269,6 +279,7 @@ impl<O> State<O> {
             metadata_as_of: None,
             stopped: false,
             totals: RequestTotals::default(),
+            wall_clock: WallClock::new(),
             throttle_max_ms: config.client.request_timeout_ms,
             candidates: Vec::new(),
             idle_senders: 0,

@@ -1,11 +1,8 @@
 //! What a transactional producer needs of the producer that it wraps.
 
-use std::{
-    sync::Arc,
-    time::{Duration, Instant},
-};
+use std::{sync::Arc, time::Instant};
 
-use super::{Producer, ProducerRecord, slot_of, state::Transactional, wall_ms};
+use super::{Producer, ProducerRecord, place, state::Transactional};
 use crate::{
     config::ProducerConfig,
     error::{ClientError, Result},
@@ -34,10 +31,8 @@ impl Producer {
 
     /// Returns the topic and the partition that `record` should go to.
     pub(crate) fn choose_partition(&self, record: &ProducerRecord<'_>) -> Result<(Arc<str>, i32)> {
-        let now = Instant::now();
-        let deadline = now + Duration::from_millis(self.shared.config.max_block_ms);
-        let mut state = self.known_topic(record.topic, deadline)?;
-        let slot = slot_of(&mut state, now, record, record.timestamp_ms.unwrap_or_else(wall_ms))?;
+        let mut state = self.known_topic(record.topic, &mut None)?;
+        let (slot, _) = place(&mut state, Instant::now(), record)?;
         let (topic, partition) = state.queues.place(slot);
         Ok((topic.clone(), partition))
     }
