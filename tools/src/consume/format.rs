@@ -7,7 +7,7 @@
 //! Two letters are our own: `%H`, the headers as `kafka-console-consumer.sh` prints them, that is
 //! `name:value,...` or `NO_HEADERS`, and `%d`, the delivery count in a share group.
 
-use std::rc::Rc;
+use std::{io::Write, rc::Rc};
 
 use millrace_net::client::consumer::RecordView;
 
@@ -243,7 +243,7 @@ fn push_text(pieces: &mut Vec<Piece>, literal: &mut Vec<u8>) {
 }
 
 fn number(value: impl std::fmt::Display, out: &mut Vec<u8>) {
-    out.extend_from_slice(value.to_string().as_bytes());
+    let _a_vector_takes_all = write!(out, "{value}");
 }
 
 fn length(field: Option<&[u8]>, out: &mut Vec<u8>) {

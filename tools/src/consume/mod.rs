@@ -49,6 +49,9 @@ use crate::{
 /// Longest wait for records before output is flushed and limits are looked at.
 const POLL_MS: u64 = 100;
 
+/// Small batches share a write up to this size. With more, a slow reader would delay the polls.
+const WRITE_BYTES: usize = 4 << 10;
+
 /// How long after `--timeout-ms` a consumer tries to confirm that no record is left.
 const CONFIRMATION_MAX: Duration = Duration::from_secs(10);
 
@@ -253,24 +256,16 @@ impl Consume {
                     continue;
                 }
             }
-            let (mut unreadable, began) = (None, std::time::Instant::now());
-            let polled = consumer.poll_each(wait, &mut |record: &RecordView<'_>| {
-                if unreadable.is_none() && progress.take(record) {
-                    unreadable = self.print(format, record, &mut text).err();
-                }
-                if unreadable.is_some() {
-                    progress.refuse(record);
-                }
-            });
-            if let Err(error) = polled {
-                return Ok(Err(error));
-            }
+            let began = std::time::Instant::now();
+            let (count, unreadable) = self.poll(consumer, wait, format, progress, &mut text);
             // The next poll may wait, and the reader of a pipe must not wait with it.
             output.bytes(&text).and_then(|()| output.flush())?;
-            if !text.is_empty() {
-                progress.note_output();
+            if count > 0 {
+                progress.note_records();
             }
-            progress.check_end_offsets(consumer)?;
+            if unreadable.is_none() {
+                progress.check_end_offsets(consumer)?;
+            }
             progress.note_step(began, wait);
             if stop.is_some() {
                 progress.give_back(consumer);
@@ -285,6 +280,44 @@ impl Consume {
         } else {
             progress.gaps(consumer)
         }))
+    }
+
+    /// Fills `text` with the next batches, and waits only for the first. Returns their number of
+    /// records, and why no more can be read.
+    fn poll(
+        &self,
+        consumer: &mut Consumer,
+        wait: Duration,
+        format: &Format,
+        progress: &mut Progress,
+        text: &mut Vec<u8>,
+    ) -> (usize, Option<ClientError>) {
+        let mut count = 0;
+        let mut unreadable = None;
+        while text.len() < WRITE_BYTES && unreadable.is_none() && !progress.has_enough() {
+            let start = text.len();
+            let visit = &mut |record: &RecordView<'_>| {
+                if unreadable.is_none() && progress.take(record) {
+                    unreadable = self.print(format, record, text).err();
+                }
+                if unreadable.is_some() {
+                    progress.refuse(record);
+                }
+            };
+            let polled = match count {
+                0 => consumer.poll_each(wait, visit),
+                _ => consumer.show_fetched(visit),
+            };
+            match polled {
+                Ok(0) => break,
+                Ok(more) => count += more,
+                Err(error) => {
+                    text.truncate(start);
+                    return (count, Some(error));
+                }
+            }
+        }
+        (count, unreadable)
     }
 
     fn print(

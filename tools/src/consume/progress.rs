@@ -78,14 +78,13 @@ impl Progress {
         }
     }
 
-    /// The wait for a slow reader of the output is no time without records.
-    pub(crate) fn note_output(&mut self) {
+    /// Follows the output of a poll's records, so that a slow reader causes no idle time.
+    pub(crate) fn note_records(&mut self) {
         self.last_record = Instant::now();
     }
 
     /// Counts a record; whether it is to be printed.
     pub(crate) fn take(&mut self, record: &RecordView<'_>) -> bool {
-        self.last_record = Instant::now();
         if !self.exit_at_end {
             self.ends.clear();
             self.unfinished.clear();
@@ -93,7 +92,7 @@ impl Progress {
         }
         let end = self.ends.get(record.topic).and_then(|ends| ends.get(&record.partition));
         let is_beyond = end.is_some_and(|&end| record.offset >= end);
-        if is_beyond || self.left == Some(0) {
+        if is_beyond || self.has_enough() {
             self.refuse(record);
             return false;
         }
@@ -160,7 +159,7 @@ impl Progress {
     /// The partitions that were not read to their end, unless enough records were printed.
     pub(crate) fn gaps(&self, consumer: &Consumer) -> Gaps {
         let mut gaps = Gaps::default();
-        if self.left == Some(0) {
+        if self.has_enough() {
             return gaps;
         }
         let read = consumer.assignment();
@@ -196,9 +195,14 @@ impl Progress {
             .is_some_and(|limit| self.last_record.elapsed() >= limit.saturating_add(more))
     }
 
+    /// Whether `--max-messages` is reached.
+    pub(crate) fn has_enough(&self) -> bool {
+        self.left == Some(0)
+    }
+
     /// Whether it is time to stop.
     pub(crate) fn is_done(&self) -> bool {
-        self.left == Some(0)
+        self.has_enough()
             || self.is_at_end
             || self.is_idle_beyond(self.lookup_limit.min(CONFIRMATION_MAX))
     }
@@ -206,8 +210,10 @@ impl Progress {
     /// Goes back to what came and was not printed, so that it is not committed as read.
     pub(crate) fn give_back(&mut self, consumer: &mut Consumer) {
         for ((topic, partition), offset) in std::mem::take(&mut self.refused) {
-            // What is not this consumer's any more is not committed either.
-            let _ = consumer.seek(&topic, partition, offset);
+            // The position stays before a corrupt batch. A lost partition is not committed anyway.
+            if consumer.known_position(&topic, partition).is_ok_and(|at| at > offset) {
+                let _ = consumer.seek(&topic, partition, offset);
+            }
         }
     }
 }

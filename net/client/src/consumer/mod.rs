@@ -290,8 +290,13 @@ impl Consumer {
         self.fetches.readable_at
     }
 
-    /// Shows a batch of what was fetched, and only then asks for more, which takes far longer.
-    fn show_fetched(&mut self, visit: &mut dyn FnMut(&RecordView<'_>)) -> Result<usize> {
+    /// As [`Consumer::poll_each`], but only with records that have arrived. It commits nothing.
+    /// It asks for more only after `visit`, because that takes far longer.
+    ///
+    /// # Errors
+    /// Corrupt data.
+    #[doc(hidden)]
+    pub fn show_fetched(&mut self, visit: &mut dyn FnMut(&RecordView<'_>)) -> Result<usize> {
         let mut count = 0;
         while let Some(fetched) = self.fetched.front_mut() {
             let from = self.positions.offset(&fetched.topic, fetched.partition)?;
