@@ -7,7 +7,7 @@ use std::{
 
 use percent_encoding::percent_decode_str;
 use serde::Deserialize;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::{
     contract::Contract,
@@ -119,8 +119,6 @@ pub(super) struct Request {
     /// Whether the client has said that it accepts fields which it does not know.
     pub(super) is_tolerant: bool,
     pub(super) arrival_ms: i64,
-    /// Equal requests have equal keys.
-    pub(super) key: Digest,
 }
 
 impl Request {
@@ -158,8 +156,13 @@ impl Request {
             body,
             is_tolerant: false,
             arrival_ms: i64::try_from(now.as_millis()).unwrap_or(0),
-            key: digest([method.as_bytes(), target.as_bytes(), bytes]),
         })
+    }
+
+    /// Equal requests have equal keys.
+    pub(super) fn key(&self) -> Digest {
+        let Self { method, path, context, parameters, body, .. } = self;
+        digest([json!([method, path, context, parameters, body]).to_string().as_bytes()])
     }
 
     /// `subject` as it is stored, in the path's context unless it names its own.

@@ -98,9 +98,10 @@ impl Service {
 
     /// A place among the waiting changes, which is held until it is dropped.
     fn enlist(&self, request: &Request) -> Result<Arc<()>> {
+        let key = request.key();
         let mut writers = lock(&self.writers);
         writers.retain(|_, place| place.strong_count() > 0);
-        if let Some(place) = writers.get(&request.key).and_then(Weak::upgrade) {
+        if let Some(place) = writers.get(&key).and_then(Weak::upgrade) {
             return Ok(place);
         }
         if writers.len() >= REGISTRY_WRITERS {
@@ -108,7 +109,7 @@ impl Service {
             return Err(Error::unavailable(message));
         }
         let place = Arc::new(());
-        writers.insert(request.key, Arc::downgrade(&place));
+        writers.insert(key, Arc::downgrade(&place));
         Ok(place)
     }
 }

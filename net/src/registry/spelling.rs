@@ -68,12 +68,21 @@ pub(super) fn sketch(kind: &str, text: &str) -> Sketch {
     Some(hasher.hash_one((kind, hashes)))
 }
 
-/// Whether two texts differ at most in their spacing and their comments.
-pub(super) fn is_spaced_alike(one: &str, other: &str) -> bool {
+/// The test of whether a text differs from `one` at most in its spacing and its comments.
+pub(super) fn spaced_like(one: &str) -> impl Fn(&str) -> bool {
     // A subject's versions have a long start in common, and counting is far quicker than scanning.
-    let signs = |text: &str| text.bytes().map(|it| u32::from(it.is_ascii_graphic())).sum::<u32>();
-    (one.contains('/') || other.contains('/') || signs(one) == signs(other))
-        && lexemes(one).zip(lexemes(other)).is_some_and(|(one, other)| one.eq(other))
+    let own = signs(one);
+    move |other| {
+        own.and_then(|own| Some(own == signs(other)?)) != Some(false)
+            && lexemes(one).zip(lexemes(other)).is_some_and(|(one, other)| one.eq(other))
+    }
+}
+
+/// The visible bytes modulo 256, which lets the compiler count many at once. `None` if `text` may
+/// have a comment.
+fn signs(text: &str) -> Option<u8> {
+    let count = |sum: u8, byte: u8| sum.wrapping_add(byte.is_ascii_graphic().into());
+    (!text.contains('/')).then(|| text.bytes().fold(0, count))
 }
 
 fn number_of(lexeme: &str) -> Option<f64> {
@@ -123,7 +132,7 @@ fn lexemes(text: &str) -> Option<impl Iterator<Item = &str>> {
 }
 
 fn is_of_word(byte: u8) -> bool {
-    byte.is_ascii_alphanumeric() || !byte.is_ascii() || b"_.+-".contains(&byte)
+    byte.is_ascii_alphanumeric() || !byte.is_ascii() || matches!(byte, b'_' | b'.' | b'+' | b'-')
 }
 
 #[cfg(test)]
@@ -132,10 +141,7 @@ mod tests {
 
     #[test]
     fn only_spacing_and_comments_may_differ_between_alike_texts() {
-        assert!(is_spaced_alike(
-            "message A{int32 a=1;}",
-            "// A\rmessage /*/ */ A {\n int32 a = 1; }"
-        ));
+        assert!(spaced_like("message A{int32 a=1;}")("// A\rmessage /*/ */ A {\n int32 a = 1; }"));
         for (one, other) in [
             (r#"{"doc":"a b"}"#, r#"{"doc":"a  b"}"#),
             (r#"{"doc":"\" // a"}"#, r#"{"doc":"\" // b"}"#),
@@ -144,7 +150,7 @@ mod tests {
             ("message A { a b = 1; }", "message A { ab = 1; }"),
             ("Cg//AAAA", "Cg//BBBB"),
         ] {
-            assert!(!is_spaced_alike(one, other), "{one}");
+            assert!(!spaced_like(one)(other), "{one}");
         }
     }
 

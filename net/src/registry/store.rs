@@ -86,8 +86,8 @@ pub(super) struct Store {
     /// The subjects outside the default context, by their name without the context.
     namesakes: BTreeMap<String, BTreeSet<String>>,
     contexts: BTreeMap<String, Context>,
-    /// By context and ID.
-    ids: BTreeMap<(String, i32), Registered>,
+    /// By ID and context. The ID is first, so that a search compares few strings.
+    ids: BTreeMap<(i32, String), Registered>,
     /// The contexts and IDs that have each GUID.
     guids: BTreeSet<(u128, String, i32)>,
     /// The same for each sketch.
@@ -202,9 +202,9 @@ impl Store {
             let namesakes = self.namesakes.entry(name_of(&place.0).to_owned()).or_default();
             namesakes.insert(place.0.clone());
         }
-        match self.ids.get_mut(&(context.clone(), id)) {
+        match self.ids.get_mut(&(id, context.clone())) {
             Some(known) => known.places.push(place.clone()),
-            None => self.put_id((context, id), schema.clone(), vec![place.clone()]),
+            None => self.put_id((id, context), schema.clone(), vec![place.clone()]),
         }
         let version = Version { id, schema, is_deleted, timestamp_ms, unknown, bytes };
         self.subjects.entry(place.0).or_default().insert(place.1, version);
@@ -213,9 +213,9 @@ impl Store {
         Some(())
     }
 
-    fn put_id(&mut self, id: (String, i32), schema: Arc<Schema>, places: Vec<Place>) {
-        self.guids.extend(schema.guids().map(|guid| (guid, id.0.clone(), id.1)));
-        self.sketches.insert((sketch(schema.kind(), schema.text()), id.0.clone(), id.1));
+    fn put_id(&mut self, id: (i32, String), schema: Arc<Schema>, places: Vec<Place>) {
+        self.guids.extend(schema.guids().map(|guid| (guid, id.1.clone(), id.0)));
+        self.sketches.insert((sketch(schema.kind(), schema.text()), id.1.clone(), id.0));
         self.ids.insert(id, Registered { schema, places });
     }
 
@@ -258,7 +258,7 @@ impl Store {
                 self.referrers.remove(&target);
             }
         }
-        let id = (context_of(&place.0).to_owned(), version.id);
+        let id = (version.id, context_of(&place.0).to_owned());
         let Registered { schema, mut places } =
             self.ids.remove(&id).expect("each version is listed at its ID");
         places.retain(|it| it != place);
@@ -267,9 +267,9 @@ impl Store {
             self.ids.insert(id, Registered { schema, places });
             return;
         }
-        self.sketches.remove(&(sketch(schema.kind(), schema.text()), id.0.clone(), id.1));
+        self.sketches.remove(&(sketch(schema.kind(), schema.text()), id.1.clone(), id.0));
         for guid in schema.guids() {
-            self.guids.remove(&(guid, id.0.clone(), id.1));
+            self.guids.remove(&(guid, id.1.clone(), id.0));
         }
         if let Some(first) = first {
             self.put_id(id, first, places);
@@ -334,7 +334,7 @@ impl Store {
     }
 
     pub(super) fn registered(&self, context: &str, id: i32) -> Option<&Registered> {
-        self.ids.get(&(context.to_owned(), id))
+        self.ids.get(&(id, context.to_owned()))
     }
 
     /// The newest version of `subject` that has the ID.

@@ -11,7 +11,7 @@ use crate::registry::{
     error::{Error, INVALID_SCHEMA, SCHEMA_NOT_FOUND},
     jobs::{Document, Job, Stop, Task, missing},
     schema::{AVRO, PROTOBUF, Schema},
-    spelling::is_spaced_alike,
+    spelling::spaced_like,
     store::{Version, target_of},
 };
 
@@ -94,8 +94,10 @@ impl Call<'_> {
             Vec::from_iter(candidates.filter(|it| it.1.is_comparable_to(&wanted.schema)));
         let text = wanted.schema.text();
         let same_text = candidates.iter().find(|it| it.1.text() == text);
-        let same_text =
-            same_text.or_else(|| candidates.iter().find(|it| is_spaced_alike(it.1.text(), text)));
+        let same_text = same_text.or_else(|| {
+            let is_alike = spaced_like(text);
+            candidates.iter().find(|it| is_alike(it.1.text()))
+        });
         if same_text.is_some() || candidates.is_empty() {
             return Ok(same_text.map(|it| it.0));
         }
