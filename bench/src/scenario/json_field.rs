@@ -1,6 +1,10 @@
-//! Reads one field of a JSON document in a single pass, and builds no tree of the others.
+//! Reads some fields of a JSON document in a single pass, and builds no tree of the others.
 
-use std::fmt::{self, Display, Write};
+use std::{
+    fmt::{self, Display, Write},
+    iter,
+    sync::Arc,
+};
 
 use serde::{
     Deserialize, Deserializer,
@@ -13,7 +17,7 @@ use serde_json::Value;
 
 /// Avro's JSON wraps a union's value in an object that names its type. This says which objects
 /// with one member a path passes through without naming it.
-#[derive(Clone, Copy, Debug, PartialEq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Wrappers {
     None,
     /// Those whose member has the name of an Avro type.
@@ -31,157 +35,222 @@ impl Wrappers {
     }
 }
 
-/// Puts the field at `steps` in `out`: a string without its quotes, and a number in its shortest
-/// form. Returns whether it is there and not null, or `None` if `json` is not JSON.
-pub(super) fn read(
-    json: &[u8],
-    steps: &[String],
-    wrappers: Wrappers,
-    out: &mut String,
-) -> Option<bool> {
-    let mut reader = serde_json::Deserializer::from_slice(json);
-    let is_found = Search { steps, wrappers, out }.deserialize(&mut reader).ok()?;
-    reader.end().ok().map(|()| is_found)
+/// A field to look for, and what the last document had there.
+#[derive(Debug)]
+pub(crate) struct Lookup {
+    pub(super) steps: Arc<[String]>,
+    /// The wrappers that it passes in any document.
+    pub(super) wrappers: Wrappers,
+    /// The steps that lead to the value which is being read.
+    taken: usize,
+    is_found: bool,
+    pub(super) text: String,
 }
 
+impl Lookup {
+    pub(super) fn new(steps: Arc<[String]>, wrappers: Wrappers) -> Self {
+        Self { steps, wrappers, taken: 0, is_found: false, text: String::new() }
+    }
+
+    /// A string without its quotes, or a number in its shortest form. `None` if absent or null.
+    pub(crate) fn found(&self) -> Option<&[u8]> {
+        self.is_found.then_some(self.text.as_bytes())
+    }
+
+    /// Fills in `all` from a document that has `wrappers`. Returns whether it is JSON.
+    pub(crate) fn read(all: &mut [Self], json: &[u8], wrappers: Wrappers) -> bool {
+        all.chunks_mut(Set::BITS as usize).all(|lookups| {
+            let mut reader = serde_json::Deserializer::from_slice(json);
+            let active = Set::MAX >> (Set::BITS as usize - lookups.len());
+            let Ok(found) = Search { lookups, active, wrappers }.deserialize(&mut reader) else {
+                return false;
+            };
+            lookups.iter_mut().enumerate().for_each(|(at, it)| it.is_found = found >> at & 1 == 1);
+            reader.end().is_ok()
+        })
+    }
+
+    fn step(&self) -> Option<&str> {
+        self.steps.get(self.taken).map(String::as_str)
+    }
+}
+
+/// A bit for each lookup.
+type Set = u64;
+
+fn indexes(mut set: Set) -> impl Iterator<Item = usize> {
+    iter::from_fn(move || {
+        let at = (set != 0).then(|| set.trailing_zeros() as usize)?;
+        set &= set - 1;
+        Some(at)
+    })
+}
+
+/// Reads one value, and gives the lookups that it satisfies.
 struct Search<'s> {
-    steps: &'s [String],
+    lookups: &'s mut [Lookup],
+    /// Those whose paths lead through this value or end at it.
+    active: Set,
     wrappers: Wrappers,
-    out: &'s mut String,
 }
 
 impl Search<'_> {
-    fn after(&mut self, steps: usize) -> Search<'_> {
-        Search { steps: &self.steps[steps..], wrappers: self.wrappers, out: self.out }
+    fn select(&self, test: impl Fn(&Lookup) -> bool) -> Set {
+        indexes(self.active).filter(|at| test(&self.lookups[*at])).map(|at| 1 << at).sum()
     }
 
-    fn end_at(self, value: impl Display) -> bool {
-        self.steps.is_empty() && {
-            self.out.clear();
-            write!(self.out, "{value}").is_ok()
-        }
+    fn only(&mut self, active: Set) -> Search<'_> {
+        Search { lookups: self.lookups, active, wrappers: self.wrappers }
     }
 
-    /// The field itself is an object.
-    fn end_at_object(self, object: &Value) -> bool {
-        let only = object.as_object().filter(|it| it.len() == 1).and_then(|it| it.iter().next());
-        match only.filter(|it| self.wrappers.include(it.0)) {
-            Some((_, inner)) => self.deserialize(inner).unwrap_or(false),
-            None => self.end_at(object),
+    fn ending(&self) -> Set {
+        self.select(|it| it.step().is_none())
+    }
+
+    fn passing(&self, name: &str) -> Set {
+        self.select(|it| it.wrappers.max(self.wrappers).include(name))
+    }
+
+    fn end_at(self, value: &dyn Display) -> Set {
+        let ending = self.ending();
+        for at in indexes(ending) {
+            let text = &mut self.lookups[at].text;
+            text.clear();
+            let _a_string_takes_all = write!(text, "{value}");
         }
+        ending
+    }
+
+    /// A field itself is an array or an object.
+    fn end_at_tree(mut self, tree: &Value) -> Set {
+        let ending = self.ending();
+        let only = tree.as_object().filter(|it| it.len() == 1).and_then(|it| it.iter().next());
+        let wrapped = only.map_or(0, |it| ending & self.passing(it.0));
+        let inner = only.and_then(|it| self.only(wrapped).deserialize(it.1).ok());
+        let deeper = self.only(self.active & !ending).deserialize(tree).unwrap_or(0);
+        inner.unwrap_or(0) | deeper | self.only(ending & !wrapped).end_at(tree)
     }
 }
 
 impl<'d> DeserializeSeed<'d> for Search<'_> {
-    type Value = bool;
+    type Value = Set;
 
-    fn deserialize<D: Deserializer<'d>>(self, from: D) -> Result<bool, D::Error> {
-        from.deserialize_any(self)
+    fn deserialize<D: Deserializer<'d>>(self, from: D) -> Result<Set, D::Error> {
+        match self.active {
+            0 => IgnoredAny::deserialize(from).map(|_| 0),
+            _ => from.deserialize_any(self),
+        }
     }
 }
 
 impl<'d> Visitor<'d> for Search<'_> {
-    type Value = bool;
+    type Value = Set;
 
     fn expecting(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         out.write_str("JSON")
     }
 
-    fn visit_unit<E>(self) -> Result<bool, E> {
-        Ok(false)
+    fn visit_unit<E>(self) -> Result<Set, E> {
+        Ok(0)
     }
 
-    fn visit_bool<E>(self, value: bool) -> Result<bool, E> {
-        Ok(self.end_at(value))
+    fn visit_bool<E>(self, value: bool) -> Result<Set, E> {
+        Ok(self.end_at(&value))
     }
 
-    fn visit_i64<E>(self, value: i64) -> Result<bool, E> {
-        Ok(self.end_at(value))
+    fn visit_i64<E>(self, value: i64) -> Result<Set, E> {
+        Ok(self.end_at(&value))
     }
 
-    fn visit_u64<E>(self, value: u64) -> Result<bool, E> {
-        Ok(self.end_at(value))
+    fn visit_u64<E>(self, value: u64) -> Result<Set, E> {
+        Ok(self.end_at(&value))
     }
 
-    fn visit_f64<E>(self, value: f64) -> Result<bool, E> {
-        Ok(self.end_at(value))
+    fn visit_f64<E>(self, value: f64) -> Result<Set, E> {
+        Ok(self.end_at(&value))
     }
 
-    fn visit_str<E>(self, value: &str) -> Result<bool, E> {
-        Ok(self.end_at(value))
+    fn visit_str<E>(self, value: &str) -> Result<Set, E> {
+        Ok(self.end_at(&value))
     }
 
-    fn visit_seq<A: SeqAccess<'d>>(mut self, mut items: A) -> Result<bool, A::Error> {
-        let Some(step) = self.steps.first() else {
-            return Ok(self.end_at(Value::deserialize(SeqAccessDeserializer::new(items))?));
-        };
-        let mut is_found = false;
-        if let Ok(index) = step.parse::<usize>() {
-            let mut passed = 0;
-            while passed < index && items.next_element::<IgnoredAny>()?.is_some() {
-                passed += 1;
-            }
-            is_found = items.next_element_seed(self.after(1))? == Some(true);
+    fn visit_seq<A: SeqAccess<'d>>(mut self, mut items: A) -> Result<Set, A::Error> {
+        if self.ending() != 0 {
+            return Ok(self.end_at_tree(&Value::deserialize(SeqAccessDeserializer::new(items))?));
         }
-        while items.next_element::<IgnoredAny>()?.is_some() {}
-        Ok(is_found)
+        let mut found = 0;
+        for index in 0_usize.. {
+            let stepping = self.select(|it| it.step().is_some_and(|it| it.parse() == Ok(index)));
+            let item = items.next_element_seed(Child { search: self.only(stepping), stepping })?;
+            let Some(inside) = item else { break };
+            found |= inside;
+        }
+        Ok(found)
     }
 
-    fn visit_map<A: MapAccess<'d>>(mut self, mut members: A) -> Result<bool, A::Error> {
-        let Some(step) = self.steps.first() else {
-            let object = Value::deserialize(MapAccessDeserializer::new(members))?;
-            return Ok(self.end_at_object(&object));
-        };
-        let mut is_found = false;
+    fn visit_map<A: MapAccess<'d>>(mut self, mut members: A) -> Result<Set, A::Error> {
+        if self.ending() != 0 {
+            return Ok(self.end_at_tree(&Value::deserialize(MapAccessDeserializer::new(members))?));
+        }
+        let mut found = 0;
         // Only the first member can be a wrapper, and only until another one follows.
-        let mut wrappers = self.wrappers;
-        let mut is_in_wrapper = false;
-        while let Some(member) = members.next_key_seed(Name { step, wrappers })? {
-            wrappers = Wrappers::None;
-            is_in_wrapper = false;
-            match member {
-                Member::Step => is_found = members.next_value_seed(self.after(1))?,
-                Member::Wrapper => is_in_wrapper = members.next_value_seed(self.after(0))?,
-                Member::Other => members.next_value::<IgnoredAny>().map(drop)?,
-            }
+        let mut is_first = true;
+        let mut in_wrapper = 0;
+        while let Some((stepping, active)) =
+            members.next_key_seed(Name { search: &self, is_first })?
+        {
+            is_first = false;
+            let inside = members.next_value_seed(Child { search: self.only(active), stepping })?;
+            found = found & !stepping | inside & stepping;
+            in_wrapper = inside & !stepping;
         }
-        Ok(is_found || is_in_wrapper)
+        Ok(found | in_wrapper)
     }
 }
 
-enum Member {
-    Step,
-    Wrapper,
-    Other,
+/// An item or a member's value, which is the next step of the lookups in `stepping`.
+struct Child<'s> {
+    search: Search<'s>,
+    stepping: Set,
 }
 
-/// Reads the name of a member without copying it.
+impl<'d> DeserializeSeed<'d> for Child<'_> {
+    type Value = Set;
+
+    fn deserialize<D: Deserializer<'d>>(self, from: D) -> Result<Set, D::Error> {
+        let Self { mut search, stepping } = self;
+        indexes(stepping).for_each(|at| search.lookups[at].taken += 1);
+        let found = search.only(search.active).deserialize(from);
+        indexes(stepping).for_each(|at| search.lookups[at].taken -= 1);
+        found
+    }
+}
+
+/// Reads the name of a member without copying it. Gives the lookups whose next step it is, and all
+/// that enter its value.
 struct Name<'s> {
-    step: &'s str,
-    wrappers: Wrappers,
+    search: &'s Search<'s>,
+    is_first: bool,
 }
 
 impl<'d> DeserializeSeed<'d> for Name<'_> {
-    type Value = Member;
+    type Value = (Set, Set);
 
-    fn deserialize<D: Deserializer<'d>>(self, from: D) -> Result<Member, D::Error> {
+    fn deserialize<D: Deserializer<'d>>(self, from: D) -> Result<(Set, Set), D::Error> {
         from.deserialize_str(self)
     }
 }
 
 impl Visitor<'_> for Name<'_> {
-    type Value = Member;
+    type Value = (Set, Set);
 
     fn expecting(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         out.write_str("a name")
     }
 
-    fn visit_str<E>(self, name: &str) -> Result<Member, E> {
-        Ok(match name {
-            _ if name == self.step => Member::Step,
-            _ if self.wrappers.include(name) => Member::Wrapper,
-            _ => Member::Other,
-        })
+    fn visit_str<E>(self, name: &str) -> Result<(Set, Set), E> {
+        let stepping = self.search.select(|it| it.step() == Some(name));
+        Ok((stepping, stepping | if self.is_first { self.search.passing(name) } else { 0 }))
     }
 }
 
@@ -210,14 +279,20 @@ mod tests {
             (r#"{"a":1} x"#, "a", Wrappers::None, "invalid"),
             (&deep, "", Wrappers::Any, "invalid"),
         ] {
-            let steps = Vec::from_iter(path.split_whitespace().map(str::to_owned));
-            let mut out = String::new();
-            let found = match read(json.as_bytes(), &steps, wrappers, &mut out) {
-                Some(true) => &out,
-                Some(false) => "absent",
-                None => "invalid",
+            let lookup = |path: &str| {
+                Lookup::new(path.split_whitespace().map(str::to_owned).collect(), Wrappers::None)
             };
-            assert_eq!(found, expected, "{json:.60}");
+            // Other lookups end before it, at it and after it. It is also in a second pass.
+            let crowd = ["x", "a", "a 1", "error b", "a b c"].repeat(13);
+            for others in [&[][..], &[""], &["a"], &["a 0", "a 1 b", "c"], &crowd] {
+                let paths = [path].into_iter().chain(others.iter().copied()).chain([path]);
+                let mut all = Vec::from_iter(paths.map(lookup));
+                let is_json = Lookup::read(&mut all, json.as_bytes(), wrappers);
+                for it in [&all[0], &all[all.len() - 1]] {
+                    let found = if is_json { it.found().unwrap_or(b"absent") } else { b"invalid" };
+                    assert_eq!(found, expected.as_bytes(), "{json:.60} with {others:?}");
+                }
+            }
         }
     }
 }

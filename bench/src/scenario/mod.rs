@@ -64,7 +64,7 @@ pub(crate) use fault::{Action, NodeChoice};
 pub use fields::Scenario;
 pub(crate) use fields::{is_guarantee_setting, setting_name};
 pub use inputs::{Inputs, Tuning};
-pub(crate) use json_field::Wrappers;
+pub(crate) use json_field::{Lookup, Wrappers};
 pub use library::names;
 pub(crate) use limit::{Latencies, Limit};
 pub use overrides::Overrides;

@@ -1,8 +1,10 @@
 //! Where a record or its reply has the unique value: `key`, `header:NAME` or `field:PATH`.
 
+use std::{mem, sync::Arc};
+
 use serde_json::Value;
 
-use super::json_field::{self, Wrappers};
+use super::json_field::{Lookup, Wrappers};
 use crate::quantity::Parsed;
 
 #[derive(Clone, Debug, PartialEq)]
@@ -14,7 +16,7 @@ pub(crate) enum Place {
 
 /// The names and array indexes that lead to a field. Without any, it is the whole document.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub(crate) struct Path(Vec<String>);
+pub(crate) struct Path(Arc<[String]>);
 
 impl Place {
     pub(crate) fn parse(text: &str) -> Parsed<Self> {
@@ -39,7 +41,22 @@ impl Path {
     /// Puts the field in `out`, a string without its quotes. Returns whether it is there and not
     /// null, or `None` if `json` is not JSON.
     pub(crate) fn read(&self, json: &[u8], wrappers: Wrappers, out: &mut String) -> Option<bool> {
-        json_field::read(json, &self.0, wrappers, out)
+        let mut only = [self.lookup(wrappers)];
+        mem::swap(&mut only[0].text, out);
+        let is_json = Lookup::read(&mut only, json, wrappers);
+        let is_found = only[0].found().is_some();
+        mem::swap(&mut only[0].text, out);
+        is_json.then_some(is_found)
+    }
+
+    /// For reading it together with other fields.
+    pub(crate) fn lookup(&self, wrappers: Wrappers) -> Lookup {
+        Lookup::new(self.0.clone(), wrappers)
+    }
+
+    /// The place of that lookup in `all`.
+    pub(crate) fn position(&self, all: &[Lookup], wrappers: Wrappers) -> Option<usize> {
+        all.iter().position(|it| it.wrappers == wrappers && it.steps == self.0)
     }
 
     /// The field as text, if `json` has it.

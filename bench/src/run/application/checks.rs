@@ -10,7 +10,7 @@ use millrace_client::error::{ClientError, Result};
 use super::contents::Contents;
 use crate::{
     result::ErrorExample,
-    scenario::{Expectation, Path, Place, Rule, Scenario, Wrappers},
+    scenario::{Expectation, Lookup, Path, Place, Rule, Scenario, Wrappers},
     templates::{Identity, Record, Templates},
 };
 
@@ -73,6 +73,16 @@ impl Checks {
             Rule::Repeats(place) => Some((it, place)),
             _ => None,
         })
+    }
+
+    /// The fields that are read of each reply: those of the rules, and the one to match by.
+    pub(super) fn lookups(&self, matched: &Place) -> Vec<Lookup> {
+        let of_rules = self.all.iter().map(|it| (&it.place, Wrappers::None));
+        let lookup = |(place, wrappers): (&Place, Wrappers)| match place {
+            Place::Field(path) if !path.is_whole() => Some(path.lookup(wrappers)),
+            _ => None,
+        };
+        of_rules.chain([(matched, Wrappers::Any)]).filter_map(lookup).collect()
     }
 
     /// How many digests each request has.

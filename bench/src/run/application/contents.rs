@@ -1,6 +1,10 @@
-//! The places of one reply, and the record that it answers. Its value is decoded at most once.
+//! The places of one reply, and the record that it answers. Its value is decoded at most once, and
+//! one pass finds all its fields.
 
-use std::{borrow::Cow, cell::OnceCell};
+use std::{
+    borrow::Cow,
+    cell::{Cell, OnceCell},
+};
 
 use millrace_client::{
     consumer::RecordView,
@@ -10,7 +14,7 @@ use serde::de::IgnoredAny;
 
 use crate::{
     quantity::Parsed,
-    scenario::{Path, Place, Wrappers},
+    scenario::{Lookup, Path, Place, Wrappers},
     templates::{Encoder, Identity, Schemas, Templates},
 };
 
@@ -22,13 +26,19 @@ struct Plain<'r> {
 }
 
 impl Plain<'_> {
-    fn read<'o>(&'o self, path: &Path, out: &'o mut String) -> Parsed<Option<&'o [u8]>> {
-        if self.wrappers.is_none() && path.is_whole() {
-            return Ok(Some(&self.bytes));
-        }
-        let is_found = path.read(&self.bytes, self.wrappers.unwrap_or(Wrappers::None), out);
-        Ok(is_found.ok_or("its value is not JSON")?.then_some(out.as_bytes()))
+    fn whole<'o>(&'o self, out: &'o mut String) -> Parsed<Option<&'o [u8]>> {
+        let Some(wrappers) = self.wrappers else { return Ok(Some(&self.bytes)) };
+        read(&self.bytes, &Path::default(), wrappers, out)
     }
+}
+
+fn read<'o>(
+    json: &[u8],
+    path: &Path,
+    wrappers: Wrappers,
+    out: &'o mut String,
+) -> Parsed<Option<&'o [u8]>> {
+    Ok(path.read(json, wrappers, out).ok_or("its value is not JSON")?.then_some(out.as_bytes()))
 }
 
 /// The schemas in which a reply may be.
@@ -53,11 +63,26 @@ pub(super) struct Contents<'r> {
     decoders: Decoders<'r>,
     key: OnceCell<Parsed<Plain<'r>>>,
     value: OnceCell<Parsed<Plain<'r>>>,
+    /// The fields that are asked of each reply, until the first of them is.
+    unread: Cell<&'r mut [Lookup]>,
+    /// The same from then on. It is empty if the pass fails, which one field can cause.
+    lookups: OnceCell<&'r [Lookup]>,
 }
 
 impl<'r> Contents<'r> {
-    pub(super) fn new(record: &'r RecordView<'r>, decoders: Decoders<'r>) -> Self {
-        Self { record, decoders, key: OnceCell::new(), value: OnceCell::new() }
+    pub(super) fn new(
+        record: &'r RecordView<'r>,
+        decoders: Decoders<'r>,
+        lookups: &'r mut [Lookup],
+    ) -> Self {
+        Self {
+            record,
+            decoders,
+            key: OnceCell::new(),
+            value: OnceCell::new(),
+            unread: Cell::new(lookups),
+            lookups: OnceCell::new(),
+        }
     }
 
     /// `part` is 0 for the key and 1 for the value.
@@ -110,15 +135,38 @@ impl<'r> Contents<'r> {
         self.value().map_or(self.record.value, |it| Some(&it?.bytes))
     }
 
+    /// The field of `value` at `path`, which may be put in `out`.
+    fn field<'o>(
+        &'o self,
+        value: &Plain<'_>,
+        path: &Path,
+        wrappers: Wrappers,
+        out: &'o mut String,
+    ) -> Parsed<Option<&'o [u8]>> {
+        let own = value.wrappers.unwrap_or(Wrappers::None);
+        let lookups = *self.lookups.get_or_init(|| {
+            let lookups = self.unread.take();
+            if Lookup::read(lookups, &value.bytes, own) { &*lookups } else { &[] }
+        });
+        match path.position(lookups, wrappers) {
+            Some(at) => Ok(lookups[at].found()),
+            None => read(&value.bytes, path, own.max(wrappers), out),
+        }
+    }
+
     /// What it has in `place`, which may be put in `out`. Of several headers the last counts.
     pub(super) fn at<'o>(&'o self, place: &Place, out: &'o mut String) -> Parsed<Option<&'o [u8]>> {
         match place {
-            Place::Key => self.key()?.map_or(Ok(None), |it| it.read(&Path::default(), out)),
+            Place::Key => self.key()?.map_or(Ok(None), |it| it.whole(out)),
             Place::Header(name) => {
                 let last = self.record.headers.filter(|it| it.0 == name.as_bytes()).last();
                 Ok(last.map(|it| it.1.unwrap_or_default()))
             }
-            Place::Field(path) => self.value()?.map_or(Ok(None), |it| it.read(path, out)),
+            Place::Field(path) => match self.value()? {
+                Some(value) if path.is_whole() => value.whole(out),
+                Some(value) => self.field(value, path, Wrappers::None, out),
+                None => Ok(None),
+            },
         }
     }
 }
@@ -156,8 +204,8 @@ impl Matcher {
             }
             Place::Field(path) => {
                 let value = reply.value()?.ok_or("it has no value")?;
-                match path.read(&value.bytes, Wrappers::Any, scratch) {
-                    Some(true) => Ok(find(scratch.as_bytes())),
+                match reply.field(value, path, Wrappers::Any, scratch) {
+                    Ok(Some(found)) => Ok(find(found)),
                     // Other traffic may have any shape.
                     _ if value.wrappers.is_none() && find(&value.bytes).is_none() => Ok(None),
                     _ => Err("its value is not JSON or lacks the field".to_owned()),

@@ -23,7 +23,7 @@ use super::{
 use crate::{
     partition_counts::{NewPartitions, PartitionCounts},
     run::clock::Clock,
-    scenario::{Place, Scenario},
+    scenario::{Lookup, Place, Scenario},
     security,
     templates::{Schemas, Templates},
     topic,
@@ -74,6 +74,7 @@ pub(super) struct Inbox {
 pub(crate) struct Scratch {
     pub(super) text: String,
     pub(super) digests: Vec<u64>,
+    lookups: Option<Vec<Lookup>>,
 }
 
 impl Inbox {
@@ -86,7 +87,8 @@ impl Inbox {
     fn take(&self, record: &RecordView<'_>, now: Duration, scratch: &mut Scratch) {
         let Some(topic) = self.topics.iter().position(|it| it.0 == record.topic) else { return };
         let is_error_topic = self.topics[topic].1;
-        let reply = Contents::new(record, self.decoders());
+        let lookups = scratch.lookups.get_or_insert_with(|| self.checks.lookups(&self.places.1));
+        let reply = Contents::new(record, self.decoders(), lookups);
         let mut found = self.matcher.find(&reply, &self.places.1, &mut scratch.text);
         if is_error_topic && !matches!(found, Ok(Some(_))) {
             // A dead letter is usually the record itself.
