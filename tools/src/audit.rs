@@ -8,7 +8,11 @@ use std::{
 };
 
 use clap::Args;
-use millrace_engine::{meta::AUDIT_TOPIC, notice, text::utc};
+use millrace_engine::{
+    meta::{AUDIT_PARTITIONS, AUDIT_TOPIC},
+    notice,
+    text::utc,
+};
 use millrace_net::{
     activity::{self, Entry, Filter, Gap, Kind, Reader},
     client::admin::{Admin, OffsetSpec},
@@ -125,8 +129,9 @@ impl Audit {
 
     fn sources(&self, admin: &mut Admin, reader: &Reader) -> Outcome<Vec<Source>> {
         let mut sources = Vec::new();
-        for partition in [Kind::Change, Kind::Login].map(Kind::partition) {
-            if self.kind.is_empty() || self.kind.iter().any(|it| it.partition() == partition) {
+        for partition in 0..AUDIT_PARTITIONS.into() {
+            let is_here = |it: &Kind| it.partitions().contains(&partition);
+            if self.kind.is_empty() || self.kind.iter().any(is_here) {
                 let mut unread = reader.offsets(admin, partition)?;
                 if self.follow && self.since.is_none() {
                     unread.start = unread.end;

@@ -23,10 +23,10 @@ pub enum Kind {
 }
 
 impl Kind {
-    /// The partition of the topic that has such events.
+    /// The partitions of the topic that have such events.
     #[must_use]
-    pub fn partition(self) -> i32 {
-        i32::from(self != Self::Change)
+    pub fn partitions(self) -> &'static [i32] {
+        if self == Self::Change { &[0, 2] } else { &[1] }
     }
 }
 
@@ -113,7 +113,7 @@ impl Entry {
     pub(super) fn kind(&self) -> Option<Kind> {
         match self.operation() {
             "EventsDropped" => None,
-            _ if self.partition == Kind::Change.partition() => Some(Kind::Change),
+            _ if Kind::Change.partitions().contains(&self.partition) => Some(Kind::Change),
             "Login" => Some(Kind::Login),
             _ if self.json["activity_id"] == 2 => Some(Kind::Read),
             _ => Some(Kind::Denial),

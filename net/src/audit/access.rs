@@ -20,7 +20,7 @@ use millrace_engine::{
 };
 
 use super::{
-    ACCESS, Actor, AuditLog, Budget,
+    ACCESS, Actor, AuditLog,
     event::{self, Quoted, Stamp},
     lock,
 };
@@ -131,7 +131,7 @@ impl AuditLog {
                 }
             }
         };
-        self.enqueue(ACCESS, &[first], now, Budget::Main, None);
+        self.enqueue(ACCESS, &[first], now, None);
     }
 
     /// Records the repeats of this period, and begins the next one.
@@ -139,7 +139,7 @@ impl AuditLog {
         let Repeats { seen, dropped, .. } = std::mem::take(&mut *lock(&self.0.repeats));
         for (body, repeats) in seen.into_values() {
             if let Some(repeats) = repeats {
-                self.enqueue(ACCESS, &[body], repeats, Budget::Main, None);
+                self.enqueue(ACCESS, &[body], repeats, None);
             }
         }
         self.queue(ACCESS).count_dropped(dropped);

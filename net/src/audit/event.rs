@@ -12,7 +12,7 @@ use std::{
 use millrace_engine::meta::Image;
 use serde_json::{Value, json};
 
-use super::{Budget, wall_ms};
+use super::{CHANGES, CLIENTS, wall_ms};
 use crate::{
     limits::{AUDIT_PART_BYTES, AUDIT_TEXT_CHARS},
     wire::ErrorCode,
@@ -177,11 +177,21 @@ impl Event<'_> {
         }
     }
 
-    pub(super) fn budget(&self) -> Budget {
+    /// The partition of a change. What a consumer or a producer can repeat at any rate has its
+    /// own, so that it cannot displace the administrators' changes.
+    pub(super) fn partition(&self) -> u8 {
+        let needs_only_write = self.activity == Activity::Create
+            && matches!(
+                self.operation,
+                "SendRecord" | "ResendRecords" | "RegisterSchema" | "AlterEncryptionKey"
+            );
         let is_of_consumers = |it: &Resource| {
             matches!(it.kind, "Group" | "ShareGroup") || it.outcome.status() == FAILURE
         };
-        if self.resources.iter().all(is_of_consumers) { Budget::Consumers } else { Budget::Main }
+        match needs_only_write || self.resources.iter().all(is_of_consumers) {
+            true => CLIENTS,
+            false => CHANGES,
+        }
     }
 
     /// Its bodies. Each has some of the resources, and the status of the whole event.
@@ -307,7 +317,7 @@ impl Source {
         &self,
         parts: &[String],
         stamp: Stamp,
-        partition: usize,
+        partition: u8,
         first: u64,
     ) -> Vec<String> {
         let uid = |sequence| format!("{:016x}-{partition}-{sequence}", self.run);

@@ -15,12 +15,15 @@ use std::{
     time::{Duration, SystemTime},
 };
 
-use millrace_engine::{io::oneshot, meta::Image, notice};
+use millrace_engine::{
+    io::oneshot,
+    meta::{AUDIT_PARTITIONS, Image},
+    notice,
+};
 
 use self::{
     access::{Kind, Repeats},
     event::{Quoted, Source, Stamp},
-    queue::Budget,
 };
 pub(crate) use self::{
     access::{denials, failed_logins},
@@ -29,11 +32,14 @@ pub(crate) use self::{
 };
 use crate::limits::AUDIT_LINE_CHARS;
 
-/// The partition of the topic that has the changes, and the events of the nodes themselves.
-pub(crate) const CHANGES: usize = 0;
+/// The partition of the topic that has the administrators' changes, and the nodes' own events.
+pub(crate) const CHANGES: u8 = 0;
 
 /// The partition that has the logins, the denials and the console's reads.
-pub(crate) const ACCESS: usize = 1;
+pub(crate) const ACCESS: u8 = 1;
+
+/// The partition that has the changes that need no administrative right.
+pub(crate) const CLIENTS: u8 = 2;
 
 /// Clones share the log. The default is off.
 #[derive(Clone, Default)]
@@ -43,7 +49,7 @@ pub(crate) struct AuditLog(Arc<Shared>);
 struct Shared {
     is_on: AtomicBool,
     source: OnceLock<Source>,
-    queues: [Queue; 2],
+    queues: [Queue; AUDIT_PARTITIONS as usize],
     repeats: Mutex<Repeats>,
 }
 
@@ -81,13 +87,13 @@ impl AuditLog {
             info: "millrace: audit: change: user={user} host={host} api={operation} \
                    status={status} resources={resources}"
         );
-        self.enqueue(CHANGES, &parts, Stamp::once(), event.budget(), Some(waiter));
+        self.enqueue(event.partition(), &parts, Stamp::once(), Some(waiter));
         committed
     }
 
     /// Records an event of the node itself, such as `Startup`.
     pub(crate) fn record_own(&self, operation: &str) {
-        self.enqueue(CHANGES, &[event::own(operation)], Stamp::once(), Budget::Main, None);
+        self.enqueue(CHANGES, &[event::own(operation)], Stamp::once(), None);
     }
 
     /// Takes each image, from the one with which the node has caught up.
@@ -102,38 +108,37 @@ impl AuditLog {
     }
 
     /// The events that wait for this partition.
-    pub(crate) fn queue(&self, partition: usize) -> &Queue {
-        &self.0.queues[partition]
+    pub(crate) fn queue(&self, partition: u8) -> &Queue {
+        &self.0.queues[usize::from(partition)]
     }
 
     /// The number of records that wait, and how long the oldest has.
     pub(crate) fn backlog(&self) -> (usize, Duration) {
-        let [changes, access] = self.0.queues.each_ref().map(Queue::backlog);
-        (changes.0 + access.0, changes.1.max(access.1))
+        let each = self.0.queues.iter().map(Queue::backlog);
+        each.fold((0, Duration::ZERO), |all, it| (all.0 + it.0, all.1.max(it.1)))
     }
 
     /// Records the number of events that this partition's queue has had no space for.
-    pub(crate) fn record_overflow(&self, partition: usize) {
+    pub(crate) fn record_overflow(&self, partition: u8) {
         let count = self.queue(partition).take_overflow();
         if count > 0 {
             let stamp = Stamp { count, ..Stamp::once() };
-            self.enqueue(partition, &[event::own("EventsDropped")], stamp, Budget::Main, None);
+            self.enqueue(partition, &[event::own("EventsDropped")], stamp, None);
         }
     }
 
     fn enqueue(
         &self,
-        partition: usize,
+        partition: u8,
         parts: &[String],
         stamp: Stamp,
-        budget: Budget,
         waiter: Option<oneshot::Sender<()>>,
     ) {
         // A node that is only a controller has no shard that could write them.
         let Some(source) = self.0.source.get().filter(|it| it.is_broker) else { return };
         let queue = self.queue(partition);
         let first = queue.take_sequences(parts.len());
-        queue.push(source.complete(parts, stamp, partition, first), stamp.count, budget, waiter);
+        queue.push(source.complete(parts, stamp, partition, first), stamp.count, waiter);
     }
 }
 

@@ -14,14 +14,6 @@ use millrace_engine::io::oneshot;
 use super::lock;
 use crate::limits::{AUDIT_COMMIT_WAIT, AUDIT_PART_BYTES, AUDIT_QUEUE_BYTES};
 
-/// Each budget of a queue has `AUDIT_QUEUE_BYTES`, so a flood in one drops no event of the other.
-#[derive(Clone, Copy)]
-pub(super) enum Budget {
-    Main,
-    /// What a consumer can cause at any rate: changes of groups, and requests that fail.
-    Consumers,
-}
-
 #[derive(Default)]
 pub(crate) struct Queue {
     sequence: AtomicU64,
@@ -31,8 +23,7 @@ pub(crate) struct Queue {
 #[derive(Default)]
 struct Waiting {
     entries: VecDeque<Entry>,
-    /// By [`Budget`].
-    bytes: [usize; 2],
+    bytes: usize,
     dropped: u64,
     /// How many of the dropped events the topic has been told of.
     reported: u64,
@@ -42,7 +33,6 @@ struct Waiting {
 
 struct Entry {
     record: String,
-    budget: Budget,
     since: Instant,
     /// Dropping it ends the wait of a response.
     _waiter: Option<oneshot::Sender<()>>,
@@ -65,11 +55,10 @@ impl Queue {
         &self,
         records: Vec<String>,
         count: u64,
-        budget: Budget,
         waiter: Option<oneshot::Sender<()>>,
     ) {
         let mut waiting = lock(&self.waiting);
-        if waiting.bytes[budget as usize] >= AUDIT_QUEUE_BYTES {
+        if waiting.bytes >= AUDIT_QUEUE_BYTES {
             waiting.dropped += count;
             return;
         }
@@ -78,9 +67,8 @@ impl Queue {
         let since = Instant::now();
         let last = records.len();
         for (number, record) in (1..).zip(records) {
-            waiting.bytes[budget as usize] += record.len();
-            let entry =
-                Entry { record, budget, since, _waiter: waiter.take_if(|_| number == last) };
+            waiting.bytes += record.len();
+            let entry = Entry { record, since, _waiter: waiter.take_if(|_| number == last) };
             waiting.entries.push_back(entry);
         }
         waiting.bell = None;
@@ -94,7 +82,7 @@ impl Queue {
     /// The number of events dropped since the last call, once there is space to say so.
     pub(super) fn take_overflow(&self) -> u64 {
         let waiting = &mut *lock(&self.waiting);
-        if waiting.bytes[Budget::Main as usize] >= AUDIT_QUEUE_BYTES {
+        if waiting.bytes >= AUDIT_QUEUE_BYTES {
             return 0;
         }
         waiting.dropped - std::mem::replace(&mut waiting.reported, waiting.dropped)
@@ -124,7 +112,7 @@ impl Queue {
     pub(crate) fn remove(&self, count: usize) {
         let waiting = &mut *lock(&self.waiting);
         for entry in waiting.entries.drain(..count) {
-            waiting.bytes[entry.budget as usize] -= entry.record.len();
+            waiting.bytes -= entry.record.len();
         }
     }
 

@@ -41,7 +41,7 @@ pub(crate) const AUDIT_RETRY: Duration = Duration::from_millis(200);
 /// The resources in one record of the audit log. A batch ends once it has this size too.
 pub(crate) const AUDIT_PART_BYTES: usize = 256 << 10;
 
-/// A budget of an audit queue takes no further event once it has this size.
+/// The queue of a partition of the audit log takes no further event once it has this size.
 pub(crate) const AUDIT_QUEUE_BYTES: usize = 16 << 20;
 
 /// Equal logins, denials and reads are merged for this long.

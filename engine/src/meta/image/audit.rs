@@ -6,8 +6,9 @@ use crate::{config::Overrides, meta::records::levels::AUDIT_LEVEL, types::Mirror
 /// The topic of the audit log.
 pub const AUDIT_TOPIC: &str = "__millrace_audit";
 
-/// Partition 0 has the changes, and partition 1 the logins, the denials and the console's reads.
-pub const AUDIT_PARTITIONS: u8 = 2;
+/// Partition 0 has the administrators' changes, partition 1 the logins, the denials and the
+/// console's reads, and partition 2 the changes that any producer or consumer can cause.
+pub const AUDIT_PARTITIONS: u8 = 3;
 
 /// The settings with which the topic is created. The first five cannot change while auditing is on.
 pub const AUDIT_TOPIC_SETTINGS: [(&str, &str); 8] = [

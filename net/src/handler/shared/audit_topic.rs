@@ -4,11 +4,11 @@
 
 use std::rc::Rc;
 
-use futures_util::future::join4;
+use futures_util::future::{join_all, join3};
 use millrace_engine::{
     config::{AUDIT_ENABLE, Change, Operation},
     io::{Clock, race},
-    meta::{AUDIT_TOPIC, Command, ConfigResource, Refusal},
+    meta::{AUDIT_PARTITIONS, AUDIT_TOPIC, Command, ConfigResource, Refusal},
     notice,
     shard::schema_log::SchemaLog,
     types::{PartitionIndex, TopicPartition},
@@ -21,7 +21,7 @@ use super::{
     schema_topic::cause_of,
 };
 use crate::{
-    audit::{ACCESS, AuditLog, CHANGES},
+    audit::{ACCESS, AuditLog},
     limits::{AUDIT_COMMIT_WAIT, AUDIT_PERIOD, AUDIT_RETRY, DRAIN_INTERVAL, OFFSETS_TOPIC_WAIT_MS},
 };
 
@@ -51,7 +51,8 @@ impl AuditTopic {
                 self.turn_on().await;
             }
         };
-        join4(self.write(CHANGES), self.write(ACCESS), periods, turn_on).await;
+        let writers = join_all((0..AUDIT_PARTITIONS).map(|it| self.write(it)));
+        join3(writers, periods, turn_on).await;
     }
 
     /// Records the shutdown, and gives [`AuditTopic::run`] a short time to empty the queues.
@@ -72,7 +73,7 @@ impl AuditTopic {
         }
     }
 
-    async fn write(&self, partition: usize) {
+    async fn write(&self, partition: u8) {
         let queue = self.log.queue(partition);
         let mut failures = Failures::default();
         loop {
@@ -81,7 +82,7 @@ impl AuditTopic {
                 Ok(()) => {
                     failures = Failures::default();
                     queue.remove(records.len());
-                    if partition == CHANGES {
+                    if partition != ACCESS {
                         self.log.record_overflow(partition);
                     }
                 }
@@ -97,7 +98,7 @@ impl AuditTopic {
     /// The error says why the records must stay in their queue.
     async fn append(
         &self,
-        partition: usize,
+        partition: u8,
         records: &[String],
         is_retry: bool,
     ) -> Result<(), String> {
@@ -118,7 +119,7 @@ impl AuditTopic {
                 false => Ok(()),
             };
         };
-        let partition = PartitionIndex(i32::from(partition == ACCESS));
+        let partition = PartitionIndex(partition.into());
         let log = SchemaLog::new(self.broker.shard.clone());
         let target = TopicPartition { topic: topic.id, partition };
         let appended = log.append_audit_events(target, records, is_retry).await;

@@ -32,7 +32,7 @@ pub(super) struct Step {
 }
 
 impl Step {
-    /// From the filter's parameters, and the offsets `from` and `before`.
+    /// From the filter's parameters, the `partition`, and the offsets `from` and `before`.
     pub(super) fn new(viewer: Viewer, request: &Request<'_>) -> Result<Self> {
         viewer.require_own_acls()?;
         // The record viewer's switch guards a user's topic of the same name.
@@ -55,7 +55,8 @@ impl Step {
         let reader = Reader { filter, ..Reader::default() };
         let wanted = optional(request, "from")?.unwrap_or(0)
             ..optional(request, "before")?.unwrap_or(i64::MAX);
-        Ok(Self { viewer, reader, partition: kind.partition(), wanted })
+        let partition = optional(request, "partition")?.filter(|it| kind.partitions().contains(it));
+        Ok(Self { viewer, reader, partition: partition.unwrap_or(kind.partitions()[0]), wanted })
     }
 
     /// The newest events of the wanted offsets. The step has read those from `before` to `end`.
@@ -128,6 +129,7 @@ impl Step {
             "id": entry.id(),
             "offset": entry.offset,
             "timeMs": entry.time_ms(),
+            "writtenMs": entry.written_ms,
             "user": entry.user(),
             "address": entry.address(),
             "client": entry.text("/actor/app_name"),

@@ -53,8 +53,9 @@ pub(super) fn security(page: &mut Page, view: &View<'_>) {
     page.one("millrace_audit_queued_events", "Audit events that wait for their topic.", records);
     let help = "How long the oldest of them has waited.";
     page.one("millrace_audit_delay_seconds", help, delay.as_secs_f64());
-    let dropped = [("changes", audit::CHANGES), ("access", audit::ACCESS)]
-        .map(|(name, partition)| (label("queue", name), log.queue(partition).dropped()));
+    let dropped =
+        [("changes", audit::CHANGES), ("access", audit::ACCESS), ("clients", audit::CLIENTS)]
+            .map(|(name, partition)| (label("queue", name), log.queue(partition).dropped()));
     let help = "Audit events for which there was no space.";
     page.each("millrace_audit_dropped_events_total", help, dropped);
     let expiries = view.security.expiries().into_iter().map(|(listener, store, expiry_s)| {

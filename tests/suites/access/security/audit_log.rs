@@ -22,6 +22,7 @@ use super::rig::{AUTHORIZER, Client, PLAIN, Rig, assert_fails, failed_start, wai
 
 const CHANGES: i32 = 0;
 const ACCESS: i32 = 1;
+const CLIENTS: i32 = 2;
 
 const SECURED: [(&str, &str); 5] = [
     PLAIN[0],
@@ -133,7 +134,7 @@ fn only_an_operator_who_turns_auditing_off_can_change_its_records() {
     turn_on(&mut rig);
     for (line, reason) in [
         ("topics delete --topic TOPIC", TURN_OFF),
-        ("topics alter --topic TOPIC --partitions 3", TURN_OFF),
+        ("topics alter --topic TOPIC --partitions 4", TURN_OFF),
         ("configs alter --topic TOPIC --add-config cleanup.policy=compact", TURN_OFF),
         ("configs alter --topic TOPIC --delete-config flush.messages", TURN_OFF),
         ("configs alter --broker 1 --add-config millrace.audit.enable=false", "single broker"),
@@ -176,7 +177,7 @@ fn a_users_topic_of_that_name_is_left_alone_and_the_console_waits_for_it() {
     rig.node().unset("millrace.audit.enable");
     rig.node().start();
     for name in ["__millrace.audit", TOPIC] {
-        rig.run(&format!("topics create --topic {name} --partitions 2"), "").expect("created");
+        rig.run(&format!("topics create --topic {name} --partitions 3"), "").expect("created");
         assert_fails(rig.run(TURN_ON, ""), &format!("needs the name of the topic {name}"));
         if name != TOPIC {
             rig.run(&format!("topics delete --topic {name}"), "").expect("deleted");
@@ -266,7 +267,9 @@ fn large_changes_are_split_and_those_that_overflow_the_queue_are_counted() {
     let events = wait_for(&bootstrap, CHANGES, |it| !nodes_of(it, "EventsDropped").is_empty());
     let dropped = count(&events, |it| it["api"]["operation"] == "EventsDropped");
     let stored = count(&events, |it| it["unmapped"]["part"] == 1);
-    assert_eq!(count(&events, |it| it["resources"][0]["type"] == "Group"), 1);
+    wait_for(&bootstrap, CLIENTS, |all| {
+        count(all, |it| it["resources"][0]["type"] == "Group") == 1
+    });
     assert!(dropped > 0 && stored + dropped == REQUESTS, "{stored} and {dropped}");
     let mut sizes = BTreeMap::new();
     for part in events.iter().filter(|it| it["api"]["operation"] == "CreateAcls") {

@@ -59,9 +59,9 @@ fn offsets(admin: &mut Admin, group: &str) -> Vec<i64> {
     admin.group_offsets(group).expect("it responds").values().map(|it| it.offset).collect()
 }
 
-/// The undos of the newest change that the filter finds, once that is `operation`.
+/// The undos of the newest change of a group that the filter finds, once that is `operation`.
 fn undos(listener: &Listener, filter: &str, operation: &str) -> Vec<Value> {
-    let path = format!("activity?{filter}");
+    let path = format!("activity?partition=2&{filter}");
     let page = listener.ask_until(&path, |it| it["events"][0]["operation"] == operation);
     page["events"][0]["undos"].as_array().expect("a list").clone()
 }
@@ -128,6 +128,23 @@ fn the_command_filters_and_follows_events_and_keeps_names_as_text() {
     follower.kill().and_then(|()| follower.wait()).expect("our own child");
 }
 
+#[test]
+fn what_needs_no_administrative_right_has_a_partition_of_its_own() {
+    let (broker, listener, mut admin) = start_auditing(1);
+    commit(&mut admin, "g", "t", &[3]);
+    Page::new(&listener, "").change("send-record", &json!({ "topic": "t", "value": "f" }));
+    admin.create_topic(&NewTopic::new("t"), false).expect_err("it exists");
+    let all = events(&broker, "--kind changes --resource t", 4);
+    for (partition, operations) in
+        [(0, json!(["CreateTopics"])), (2, json!(["CreateTopics", "SendRecord", "OffsetCommit"]))]
+    {
+        let page = listener.ask(&format!("activity?resource=t&partition={partition}"));
+        let events = page["events"].as_array().expect("a list").iter();
+        let found = events.map(|it| it["operation"].clone());
+        assert_eq!(Value::from_iter(found), operations, "{all:?}");
+    }
+}
+
 /// Events of a node 7, which has lost its numbers 3 and 4, and has stored 6 before 5 and 1 twice.
 fn with_gap() -> String {
     let event = |number: i64| {
@@ -172,7 +189,7 @@ fn without_an_audit_log_both_readers_say_how_to_get_one_and_show_no_topic_of_its
     let (broker, listener) = start_broker(&[]);
     let complaint = command::failed(&["audit", "-b", &broker.bootstrap()], "");
     assert!(complaint.contains("millrace.audit.enable=true"), "{complaint}");
-    run(&broker, &format!("topics create {TOPIC} --partitions 2"), "");
+    run(&broker, &format!("topics create {TOPIC} --partitions 3"), "");
     run(&broker, &format!("produce {TOPIC} --partition 0"), &with_gap());
     let (status, body) = listener.ask_with(&[], "activity");
     assert!(status == 404 && body.contains("millrace.audit.enable=true"), "{body}");
@@ -189,7 +206,7 @@ fn changes_of_offsets_are_undone_from_their_events() {
     ] {
         run(&broker, &format!("groups {change}"), "");
         let is_newest = |it: &Value| it["events"][0]["client"] != "millrace-console";
-        listener.ask_until("activity?resource=g", is_newest);
+        listener.ask_until("activity?partition=2&resource=g", is_newest);
         apply(&listener, &undos(&listener, "resource=g", operation));
         assert_eq!(offsets(&mut admin, "g"), [3], "{change}");
     }
@@ -264,7 +281,10 @@ fn in_a_browser_older_events_are_loaded_and_gaps_between_pages_are_shown() {
     };
     rows(3);
     browser.wait_for("#activity-problem", &["Auditing is off, so nothing new is recorded."]);
-    run(&broker, &produce, new);
+    // The page merges the two partitions that have changes.
+    let (middle, new) = new.split_at(new.match_indices('\n').nth(99).expect("lines").0 + 1);
+    run(&broker, &produce, middle);
+    run(&broker, &format!("produce {TOPIC} --partition 2"), &new.replace("run-0", "run-2"));
     for page in 1..8 {
         rows(25 * page);
         browser.click("#activity-more");

@@ -261,7 +261,7 @@ fn a_password_or_a_token_becomes_the_users_own_login_and_nothing_else_does() {
         let (plan, order) = page.preview(RESET, &form(group));
         assert_eq!(Page::new(&listener, "").post("apply", &order).0, 401);
         assert_eq!(page.post("apply", &order).1["items"][0]["outcome"], "done");
-        let event = event(&broker.bootstrap(), 0, &[group]);
+        let event = event(&broker.bootstrap(), 2, &[group]);
         assert_eq!(event["actor"]["user"]["name"], "alice", "{event}");
         assert_eq!(event["dst_endpoint"]["svc_name"], "SASL_SSL", "{event}");
         assert_eq!(event["unmapped"]["browser_ip"], "127.0.0.1", "{event}");
@@ -321,7 +321,7 @@ fn a_browser_signs_in_resets_a_group_skips_a_record_and_undoes_both() {
     }
     browser.apply();
     assert_eq!(join(&secured).1, "a");
-    let event = event(&secured.cluster.bootstrap(), 0, &["billing", "browser_ip"]);
+    let event = event(&secured.cluster.bootstrap(), 2, &["billing", "browser_ip"]);
     assert_eq!(event["actor"]["user"]["name"], "admin", "{event}");
     browser.undo();
     assert_eq!(browser.complaints(), json!([]));

@@ -24,8 +24,15 @@ const TIMES = ["since", "until"];
 
 const form = byId("activity-query");
 
-/** The events of the offsets from `before` to `end`, of which the page wants `wanted`. */
-const nothing = () => ({ events: [], spans: [], opened: new Set(), wanted: PAGE, unreadable: 0 });
+/**
+ * The page wants the newest `wanted` events of all `logs`, so it reads that many of each. A log has
+ * the events of one partition, at the offsets from `before` to `end`.
+ */
+function nothing() {
+  const partitions = (address().kind || "changes") === "changes" ? [0, 2] : [1];
+  const logs = partitions.map((partition) => ({ partition, events: [], spans: [], unreadable: 0 }));
+  return { logs, opened: new Set(), wanted: PAGE };
+}
 let state = nothing();
 
 /** Starts again with the filters of the address. */
@@ -54,40 +61,41 @@ function joined(spans) {
   return all;
 }
 
-/** @type {(own: typeof state, offsets: object) => Promise<void>} Adds the events of one step. */
+/** @type {(own: any, offsets: object) => Promise<void>} Adds the events of one step to a log. */
 async function step(own, offsets) {
   const value = (key) => (TIMES.includes(key) ? Date.parse(address()[key]) || "" : (address()[key] ?? ""));
   const filters = Object.fromEntries(FILTERS.map((key) => [key, value(key)]));
-  const { events, spans, unreadable, end, before, isDone, isOn } = await load("activity", { ...filters, ...offsets });
+  const query = { ...filters, ...offsets, partition: own.partition };
+  const { events, spans, unreadable, end, before, isDone, isOn } = await load("activity", query);
+  if (!state.logs.includes(own)) return;
   const isNewer = "from" in offsets;
   // A log that has become shorter is a new topic.
-  if (isNewer && end < own.end && own === state) return openActivity();
+  if (isNewer && end < own.end) return openActivity();
   // So many events are new that the older ones would not follow them without a hole.
   if (isNewer && !isDone) Object.assign(own, { events: [], spans: [] });
   if (!isNewer || !isDone) Object.assign(own, { before, isDone });
   const all = isNewer ? [...events, ...own.events] : [...own.events, ...events];
   own.events = all.filter((it, at) => all.findIndex(({ id }) => id === it.id) === at);
-  if (own.events.length > own.wanted) {
-    own.events.length = own.wanted;
+  if (own.events.length > state.wanted) {
+    own.events.length = state.wanted;
     Object.assign(own, { before: own.events.at(-1).offset, isDone: false });
   }
   own.spans = joined([...own.spans, ...spans]);
   Object.assign(own, { isOn, end: Math.max(end, own.end ?? 0), unreadable: own.unreadable + unreadable });
 }
 
-/** @type {(own: typeof state) => boolean} */
-const isSearching = (own) => !own.isDone && own.events.length < own.wanted;
+/** @type {(own: any) => boolean} */
+const isSearching = (own) => state.logs.includes(own) && !own.isDone && own.events.length < state.wanted;
 
 /** Loads the events that are new, and older ones until the page is full. */
 export function loadActivity() {
-  const own = state;
-  const poll = async () => {
+  const poll = async (own) => {
     const deadline = Date.now() + SEARCH_MS;
     await step(own, own.end === undefined ? {} : { from: own.end });
-    while (own === state && isSearching(own) && Date.now() < deadline) await step(own, { before: own.before });
+    while (isSearching(own) && Date.now() < deadline) await step(own, { before: own.before });
   };
   // Two polls at once would add the same events in the wrong order.
-  return (own.poll ??= poll().finally(() => (own.poll = null)));
+  return Promise.all(state.logs.map((it) => (it.poll ??= poll(it).finally(() => (it.poll = null)))));
 }
 
 /** @type {(status: string) => Child} */
@@ -124,23 +132,26 @@ function resources({ id, resources: all, resourceCount, undos, details, status }
 const below = (...lines) => lines.filter(Boolean).map((it) => html("div", { class: "soft" }, name(it)));
 
 export function drawActivity() {
-  const { events, spans, isDone, isOn, unreadable } = state;
+  const { logs, wanted } = state;
+  const events = logs.flatMap((it) => it.events).sort((a, b) => b.writtenMs - a.writtenMs);
+  const spans = logs.flatMap((it) => it.spans);
+  const isDone = logs.every((it) => it.isDone) && events.length <= wanted;
   table("activity", [
     ["Time", (it) => [time(it.timeMs), below(`Node ${it.node}`)], "left"],
     ["User", (it) => [name(it.user), below(it.address, it.client)], "left"],
     ["Operation", (it) => [name(it.operation), html("div", {}, outcome(it.status))], "left"],
     ["Resources", resources, "wrap"],
-  ], events);
+  ], events.slice(0, wanted));
   const gaps = spans.slice(1).map((it, at) => [spans[at], it]).filter(([a, b]) => a.run === b.run);
   note("activity-problem", [
-    isOn === false && "Auditing is off, so nothing new is recorded.",
+    logs[0].isOn === false && "Auditing is off, so nothing new is recorded.",
     ...gaps.map(([a, b]) => `Events of node ${visible(b.node)} are missing between ${time(a.lastMs)} and ` +
       `${time(b.firstMs)}: sequence numbers ${a.last + 1} to ${b.first - 1}.`),
-    unreadable > 0 && "Skipped records of the audit log's topic that are not events.",
+    logs.some((it) => it.unreadable > 0) && "Skipped records of the audit log's topic that are not events.",
   ].filter(Boolean).join("\n"));
   const end = events.length > 0 ? "There are no older events." : "No event matches.";
-  show("activity-status", isSearching(state) ? "Searching…" : isDone ? end : null);
-  byId("activity-more").hidden = isDone || isSearching(state);
+  show("activity-status", logs.some(isSearching) ? "Searching…" : isDone ? end : null);
+  byId("activity-more").hidden = isDone || logs.some(isSearching);
 }
 
 /** The view's poller shows a failure. */

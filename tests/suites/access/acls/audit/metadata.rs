@@ -20,7 +20,6 @@ use millrace_net::wire::{
         },
         create_partitions::{CreatePartitionsRequest, CreatePartitionsTopic},
         create_topics::{CreatableTopic, CreatableTopicConfig, CreateTopicsRequest},
-        delete_acls::{DeleteAclsFilter, DeleteAclsRequest},
         delete_records::{DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic},
         find_coordinator::FindCoordinatorRequest,
         metadata::{MetadataRequest, MetadataRequestTopic},
@@ -80,8 +79,6 @@ fn a_topic_is_followed_from_its_creation_to_its_deletion() {
             ["CreateTopics", "Topic", "t", {"old": null, "new": topic(1, &own)}],
             ["CreatePartitions", "Topic", "t",
                 {"old": {"partitions": 1}, "new": {"partitions": 2}}],
-            ["CreatePartitions", "Topic", "t", {"old": {"partitions": 2}, "new": {"partitions": 2},
-                "status_code": "INVALID_PARTITIONS"}],
             ["DeleteRecords", "Topic", "t",
                 {"partition": 1, "old": {"start_offset": 0}, "new": {"start_offset": 3}}],
             ["AlterMirrors", "Topic", "t",
@@ -90,10 +87,12 @@ fn a_topic_is_followed_from_its_creation_to_its_deletion() {
                 {"old": {"mirror": "fenced"}, "new": {"mirror": "open"}}],
             ["DeleteTopics", "Topic", "t", {"old": topic(2, &own), "new": null}],
             ["AutoCreateTopic", "Topic", "auto", {"old": null, "new": topic(1, &json!({}))}],
+            ["CreatePartitions", "Topic", "t", {"old": {"partitions": 2}, "new": {"partitions": 2},
+                "status_code": "INVALID_PARTITIONS"}],
         ]),
     );
     let id = |at: usize| events[at]["resources"][0]["data"]["topic_id"].as_str().expect("an ID");
-    assert!(id(1) == id(7) && id(1) != id(8));
+    assert!(id(1) == id(6) && id(1) != id(7));
     rig.assert_no_secret();
 }
 
@@ -151,23 +150,23 @@ fn settings_have_their_old_values_and_no_secret_is_copied() {
         &json!([
             [alter, "Topic", "t", {"old": {"retention.ms": "5000", "segment.ms": null},
                 "new": {"retention.ms": null, "segment.ms": "60000"}}],
-            [alter, "Topic", "t", {"old": {"segment.ms": "60000"}, "new": {"segment.ms": "soon"},
-                "status_code": "INVALID_CONFIG"}],
             ["AlterConfigs", "Topic", "t", {"old": {"retention.ms": null, "segment.ms": "60000"},
                 "new": {"retention.ms": "7", "segment.ms": null}}],
             [alter, "BrokerLogger", "1", {"old": {"root": "INFO"}, "new": {"root": "DEBUG"}}],
+            [alter, "Broker", "", {"old": {"plugin.token": null}, "new": {"plugin.token": hidden}}],
+            [alter, "Broker", "", {"old": {"plugin.token": hidden}, "new": {"plugin.token": null}}],
+            ["AlterUserScramCredentials", "User", "eve",
+                {"old": null, "new": {"mechanism": "SCRAM-SHA-256", "iterations": 4096}}],
+            [alter, "Topic", "t", {"old": {"segment.ms": "60000"}, "new": {"segment.ms": "soon"},
+                "status_code": "INVALID_CONFIG"}],
             [alter, "Broker", "1", {"old": {jaas: null, "ssl.key.password": null},
                 "new": {jaas: hidden, "ssl.key.password": hidden},
                 "status_code": "INVALID_REQUEST"}],
             [alter, "Broker", "", {"old": {url: null}, "new": {url: hidden},
                 "status_code": "INVALID_REQUEST"}],
-            [alter, "Broker", "", {"old": {"plugin.token": null}, "new": {"plugin.token": hidden}}],
-            [alter, "Broker", "", {"old": {"plugin.token": hidden}, "new": {"plugin.token": null}}],
             ["CreateTopics", "Topic", "u", {"old": null, "status_code": "INVALID_CONFIG",
                 "new": {"partitions": -1, "replication_factor": -1,
                     "settings": {"token": hidden}}}],
-            ["AlterUserScramCredentials", "User", "eve",
-                {"old": null, "new": {"mechanism": "SCRAM-SHA-256", "iterations": 4096}}],
         ]),
     );
     rig.assert_no_secret();
@@ -178,16 +177,7 @@ fn acls_and_quotas_have_what_an_undo_needs() {
     let mut rig = Rig::start();
     rig.events();
     (0..2).for_each(|_| rig.root.create(vec![acl(Allow, "app", Read, Topic.named("t*"))]));
-    let any = filled!(DeleteAclsFilter {
-        resource_type_filter: 1,
-        resource_name_filter: None,
-        pattern_type_filter: 1,
-        principal_filter: None,
-        host_filter: None,
-        operation: 1,
-        permission_type: 1,
-    });
-    rig.root.ask(3, &filled!(DeleteAclsRequest { filters: vec![any] }));
+    delete_acls(&mut rig.root, None);
     let entry = |rate: Option<f64>| {
         let user = filled!(quota::EntityData { entity_type: "user".into(), entity_name: None });
         let op = filled!(quota::OpData {

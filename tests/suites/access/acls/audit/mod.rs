@@ -10,8 +10,11 @@ use millrace_net::{
     handler::{Effect, ROWS},
     wire::{
         ApiKey,
-        typed::incremental_alter_configs::{
-            AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
+        typed::{
+            delete_acls::{DeleteAclsFilter, DeleteAclsRequest},
+            incremental_alter_configs::{
+                AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
+            },
         },
     },
 };
@@ -34,7 +37,7 @@ const GROUP: i8 = 32;
 /// Every secret in these tests starts with this.
 const SECRET: &str = "hunter2";
 
-/// The group whose settings are changed to mark the end of some events.
+/// A change of this group and one of its ACLs mark the end of some events in their partitions.
 const MARKER: &str = "marker";
 
 fn resource(kind: i8, name: &str, settings: &[(&str, Option<&str>)]) -> AlterConfigsResource {
@@ -57,6 +60,20 @@ fn set(client: &mut Client, kind: i8, name: &str, settings: &[(&str, Option<&str
     let resources = vec![resource(kind, name, settings)];
     let request = filled!(IncrementalAlterConfigsRequest { resources: resources });
     client.ask(1, &request).responses[0].error_code
+}
+
+/// Deletes the ACLs of the resources with this name, or of all.
+fn delete_acls(root: &mut Client, name: Option<&str>) {
+    let filter = filled!(DeleteAclsFilter {
+        resource_type_filter: 1,
+        resource_name_filter: name.map(Into::into),
+        pattern_type_filter: 1,
+        principal_filter: None,
+        host_filter: None,
+        operation: 1,
+        permission_type: 1,
+    });
+    root.ask(3, &filled!(DeleteAclsRequest { filters: vec![filter] }));
 }
 
 fn turn_on(root: &mut Client) {
@@ -106,16 +123,20 @@ impl Rig {
         Self { cluster, root, users, registry, markers: 0 }
     }
 
-    /// The changes since the last call.
+    /// The changes since the last call: those of partition 0, and then those of partition 2.
     pub(super) fn events(&mut self) -> Vec<Value> {
         assert_eq!(set(&mut self.root, GROUP, MARKER, &[]), 0);
+        delete_acls(&mut self.root, Some(MARKER));
         self.markers += 1;
         let is_marker = |it: &Value| it["resources"][0]["name"] == MARKER;
         let is_complete =
             |all: &[Value]| all.iter().filter(|it| is_marker(it)).count() == self.markers;
-        let mut all = wait_for(&self.cluster.bootstrap(), 0, is_complete);
-        all.retain(|it| it["activity_id"] != 99);
-        all.split(is_marker).nth(self.markers - 1).expect("they were counted").to_vec()
+        let newest = |partition| {
+            let mut all = wait_for(&self.cluster.bootstrap(), partition, is_complete);
+            all.retain(|it| it["activity_id"] != 99);
+            all.split(is_marker).nth(self.markers - 1).expect("they were counted").to_vec()
+        };
+        [0, 2].map(newest).concat()
     }
 
     pub(super) fn denials(&self, count: usize) -> Vec<Value> {
@@ -126,7 +147,7 @@ impl Rig {
 
     fn assert_no_secret(&mut self) {
         let topic =
-            [0, 1].map(|partition| wait_for(&self.cluster.bootstrap(), partition, |_| true));
+            [0, 1, 2].map(|partition| wait_for(&self.cluster.bootstrap(), partition, |_| true));
         let log = self.cluster.node(1).log();
         assert!(log.contains("audit: change:"), "{log}");
         for text in [json!(topic).to_string(), log] {
@@ -158,5 +179,8 @@ fn each_administrative_request_is_one_event_and_other_requests_are_none() {
     }
     let events = rig.events();
     let own = events.iter().filter(|it| it["actor"]["app_name"] == "audit");
-    assert_eq!(Vec::from_iter(own.filter_map(|it| it["api"]["operation"].as_str())), expected);
+    let mut found = Vec::from_iter(own.filter_map(|it| it["api"]["operation"].as_str()));
+    found.sort_unstable();
+    expected.sort_unstable();
+    assert_eq!(found, expected);
 }

@@ -34,13 +34,13 @@ fn the_registrys_changes_are_recorded_without_schemas_or_keys() {
     assert_rows(
         &events,
         &json!([
-            ["RegisterSchema", "Subject", "s", {"version": 1, "old": null, "new": live}],
-            ["RegisterSchema", "Subject", "s", {"new": {}, "status_code": "42201"}],
             ["AlterRegistryConfig", "Subject", "s", {"old": null, "new": config}],
             ["DeleteSchema", "Subject", "s", {"version": 1, "old": live, "new": deleted}],
             ["DeleteSchema", "Subject", "s", {"version": 1, "old": deleted, "new": null}],
             ["DeleteSchema", "Subject", "s", {"old": config, "new": null}],
             ["AlterRegistryMode", "Subject", "s", {"old": null, "new": {"mode": "READONLY"}}],
+            ["RegisterSchema", "Subject", "s", {"version": 1, "old": null, "new": live}],
+            ["RegisterSchema", "Subject", "s", {"new": {}, "status_code": "42201"}],
             ["AlterEncryptionKey", "EncryptionKey", "k",
                 {"old": null, "new": {"deleted": false, "kmsType": "local", "kmsProps": hidden}}],
             ["AlterEncryptionKey", "EncryptionKey", "k", {"old": null, "new": {"deleted": false},
