@@ -98,11 +98,20 @@ pub(crate) enum Outcome {
 }
 
 impl Outcome {
-    /// From the error code in a response.
+    /// From the error code in a response. The console's dialog says the same as the audit log.
     pub(crate) fn of_code(code: i16) -> Self {
         match ErrorCode::from_i16(code) {
             ErrorCode::None => Self::Success,
-            error @ ErrorCode::RequestTimedOut => Self::Unknown(error.name().to_owned()),
+            // A broker can also return these after it has appended a change to a log.
+            error @ (ErrorCode::RequestTimedOut
+            | ErrorCode::NetworkException
+            | ErrorCode::NotController
+            | ErrorCode::CoordinatorNotAvailable
+            | ErrorCode::NotCoordinator
+            | ErrorCode::NotLeaderOrFollower
+            | ErrorCode::NotEnoughReplicasAfterAppend
+            | ErrorCode::KafkaStorageError
+            | ErrorCode::UnknownServerError) => Self::Unknown(error.name().to_owned()),
             error => Self::Failure(error.name().to_owned()),
         }
     }

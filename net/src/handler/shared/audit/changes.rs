@@ -25,8 +25,7 @@ const RETRIED_ELSEWHERE: [ErrorCode; 4] = [
 
 /// Whether a change with this error code has been made, or may have been.
 pub(in crate::handler) fn may_be_made(code: i16) -> bool {
-    RETRIED_ELSEWHERE.contains(&ErrorCode::from_i16(code))
-        || !matches!(Outcome::of_code(code), Outcome::Failure(_))
+    !matches!(Outcome::of_code(code), Outcome::Failure(_))
 }
 
 /// What is changed.
@@ -106,13 +105,13 @@ impl<'a> Changes<'a> {
     /// Adds a resource with its error code. `data` has its `new` values, and its `old` ones if they
     /// are known.
     pub(in crate::handler) fn add(&mut self, place: Place<'_>, code: i16, mut data: Value) {
-        let outcome = match ErrorCode::from_i16(code) {
-            error if !RETRIED_ELSEWHERE.contains(&error) => Outcome::of_code(code),
-            // This node was in charge when the request arrived.
-            error if data.get("old").is_some() => Outcome::Unknown(error.name().to_owned()),
-            // The node that gets the retry records the change.
-            _ => return,
-        };
+        let outcome = Outcome::of_code(code);
+        // With old values, this node was in charge when the request arrived. Otherwise the node
+        // that gets the retry records the change.
+        let was_in_charge = data.get("old").is_some() && may_be_made(code);
+        if RETRIED_ELSEWHERE.contains(&ErrorCode::from_i16(code)) && !was_in_charge {
+            return;
+        }
         if matches!(outcome, Outcome::Failure(_)) {
             if self.failures == AUDIT_FAILED_RESOURCES || self.failed_bytes >= AUDIT_FAILED_BYTES {
                 self.omitted = Some((self.omitted.as_ref().map_or(1, |it| it.0 + 1), outcome));

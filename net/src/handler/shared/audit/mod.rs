@@ -83,7 +83,7 @@ pub(in crate::handler) fn record_automatic_creation(
 ) {
     let image = broker.image();
     let outcome = Outcome::of_code(code.code());
-    if image.is_auditing() && !matches!(outcome, Outcome::Failure(_)) {
+    if image.is_auditing() && matches!(code, ErrorCode::None | ErrorCode::RequestTimedOut) {
         let new = image.topic(name).map_or_else(|| json!({}), |it| topic_values(it));
         let data = json!({ "old": null, "new": new });
         let _not_awaited = peer.audit().record(&Event {

@@ -13,13 +13,14 @@ use super::{
         refusal::{Refusal, Result},
     },
     Command, Job, Plan, Report, User,
+    job::outcome,
     user::Way,
 };
 use crate::{
     admin::Status,
+    audit::Outcome,
     client::error::{ClientError, Kind},
     security::scram::new_salt,
-    wire::ErrorCode,
 };
 
 /// The body of a request. To apply a plan, the page copies the last fields from its preview.
@@ -149,7 +150,12 @@ fn results(plan: &Plan, report: &Report) -> Value {
         let error = report.results.get(at).and_then(|it| it.as_ref().err());
         let mut json = item.json();
         json["error"] = error.map(ToString::to_string).into();
-        json["outcome"] = error.map_or("done", outcome).into();
+        json["outcome"] = match error.map(outcome) {
+            None => "done",
+            Some(Outcome::Unknown(_)) => "unknown",
+            Some(_) => "refused",
+        }
+        .into();
         json
     });
     json!({
@@ -158,18 +164,4 @@ fn results(plan: &Plan, report: &Report) -> Value {
         "cursor": report.cursor,
         "undo": plan.undo.as_ref().map(|(job, form)| json!({ "job": job, "form": form })),
     })
-}
-
-/// A broker can also return these codes after it has appended a change to its log.
-fn outcome(error: &ClientError) -> &'static str {
-    let follows_append = matches!(
-        error.code(),
-        ErrorCode::NotCoordinator
-            | ErrorCode::NotLeaderOrFollower
-            | ErrorCode::NotEnoughReplicasAfterAppend
-            | ErrorCode::KafkaStorageError
-            | ErrorCode::UnknownServerError
-    );
-    let is_unreadable = error.kind() == Kind::Protocol && !error.is_unsupported_api();
-    if error.is_in_doubt() || follows_append || is_unreadable { "unknown" } else { "refused" }
 }

@@ -5,7 +5,11 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 use super::{Command, User};
-use crate::client::error::Result;
+use crate::{
+    audit::Outcome,
+    client::error::{ClientError, Kind, Result},
+    wire::ErrorCode,
+};
 
 /// The JSON of a form. A job reports a wrong input with `ClientError::invalid`.
 ///
@@ -97,4 +101,16 @@ impl FromIterator<Result<()>> for Report {
     fn from_iter<I: IntoIterator<Item = Result<()>>>(results: I) -> Self {
         Self { results: results.into_iter().collect(), ..Self::default() }
     }
+}
+
+/// What has become of a change that ended with `error`, for the dialog and for the audit log.
+pub(super) fn outcome(error: &ClientError) -> Outcome {
+    let code = match (error.code(), error.kind()) {
+        (_, Kind::TimedOut) => ErrorCode::RequestTimedOut,
+        (_, Kind::Unreachable) => ErrorCode::NetworkException,
+        (_, Kind::Protocol) if !error.is_unsupported_api() => ErrorCode::UnknownServerError,
+        (ErrorCode::None, _) => ErrorCode::InvalidRequest,
+        (code, _) => code,
+    };
+    Outcome::of_code(code.code())
 }

@@ -12,9 +12,9 @@ use millrace_engine::{
     types::ProducerId,
 };
 
-use super::{super::tally::Tally, User};
+use super::{super::tally::Tally, User, job::outcome};
 use crate::{
-    audit::{Activity, Outcome},
+    audit::Activity,
     client::{
         admin::{Admin, GroupKind, SurveyedGroup},
         cluster::TopicInfo,
@@ -94,13 +94,6 @@ impl Sender {
         while committed.try_take().is_none() && began.elapsed() < AUDIT_COMMIT_WAIT {
             thread::sleep(Duration::from_millis(2));
         }
-    }
-}
-
-fn outcome(error: &ClientError) -> Outcome {
-    match error.is_in_doubt() {
-        true => Outcome::Unknown("REQUEST_TIMED_OUT".to_owned()),
-        false => Outcome::Failure(error.code().name().to_owned()),
     }
 }
 
