@@ -357,6 +357,8 @@ fn a_group_with_members_is_left_alone_until_they_are_gone() {
     }
     // A static member stays in its group until its session ends, or it is taken out.
     running.stop();
+    let complaint = failed(&[refused[1], &["--bootstrap-server", &bootstrap]].concat(), "");
+    assert!(complaint.contains("`millrace groups remove-members`"), "{complaint}");
     let remove = ["groups", "remove-members", "--group", "g", "--instance", "lasting"];
     assert_eq!(done(&broker, &remove, ""), "Removed lasting from group g.\n");
     let states = done(&broker, &["groups", "list", "--state"], "");

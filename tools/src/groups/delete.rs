@@ -46,7 +46,7 @@ impl Delete {
     fn delete(&self, admin: &mut Admin, group: &str) -> Outcome<Vec<String>> {
         // The broker deletes a group of any kind.
         if self.kind.named().is_some() {
-            self.kind.find(admin, group)?;
+            admin.find_group(group, self.kind.named())?;
         }
         let topics = self.internal_topics.of(admin, group)?;
         admin.delete_group(group)?;

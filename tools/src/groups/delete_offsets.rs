@@ -36,7 +36,7 @@ pub(crate) struct DeleteOffsets {
 impl DeleteOffsets {
     pub(super) fn run(self) -> Outcome {
         let mut admin = self.administration.connect()?;
-        let found = match self.kind.find(&mut admin, &self.group) {
+        let found = match admin.find_group(&self.group, self.kind.named()) {
             // The deletion needs fewer permissions than the description.
             Err(_) if self.kind.named().is_none() => None,
             found => found?,

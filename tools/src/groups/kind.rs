@@ -1,9 +1,7 @@
 //! Which kind of group a command is about.
 
 use clap::Args;
-use millrace_net::client::admin::{Admin, GroupDetails, GroupKind, GroupListing};
-
-use crate::failure::{Failure, Outcome};
+use millrace_net::client::admin::{GroupKind, GroupListing};
 
 /// Without a flag, a list has consumer groups, and a named group may be of any kind.
 #[derive(Clone, Copy, Debug, Args)]
@@ -34,19 +32,6 @@ impl KindChoice {
         match self.named() {
             Some(kind) => group.kind() == kind,
             None => matches!(group.protocol_type.as_str(), "consumer" | ""),
-        }
-    }
-
-    /// Describes a group, if it exists. Fails if it is not of the named kind.
-    pub(crate) fn find(self, admin: &mut Admin, id: &str) -> Outcome<Option<GroupDetails>> {
-        match (admin.group_details(id, None), self.named()) {
-            (Err(error), _) if error.is_unknown_group() => Ok(None),
-            (Ok(found), Some(kind)) if found.kind != kind => Err(Failure::line(format!(
-                "group {id} is a {} group, not a {} group",
-                found.kind.name(),
-                kind.name()
-            ))),
-            (found, _) => Ok(Some(found?)),
         }
     }
 }

@@ -160,7 +160,8 @@ impl ResetOffsets {
         places: &mut TargetOffsets,
         failed: &mut Gaps,
     ) {
-        let refused = inactive_kind(admin, group, self.kind).and_then(|kind| {
+        let kind = admin.inactive_kind(group, self.kind.named()).map_err(Failure::from);
+        let refused = kind.and_then(|kind| {
             if let Some(base) = base
                 && committed(admin, group, kind)? != *base
             {
@@ -229,7 +230,7 @@ impl ResetOffsets {
         let mut plan = Plan::new();
         let target = self.target.of_flags();
         for group in groups {
-            let kind = inactive_kind(admin, group, self.kind)?;
+            let kind = admin.inactive_kind(group, self.kind.named())?;
             let committed = committed(admin, group, kind)?;
             let wanted = if self.topics.all_topics {
                 committed.keys().cloned().collect()
@@ -274,7 +275,7 @@ impl ResetOffsets {
             );
         }
         for (group, places) in &mut plan {
-            inactive_kind(admin, group, self.kind)?;
+            admin.inactive_kind(group, self.kind.named())?;
             let wanted = places.keys().cloned().collect();
             let target = ResetTarget::Offsets(std::mem::take(places));
             *places = planned(admin, &wanted, &Offsets::new(), &target)?;
@@ -286,19 +287,6 @@ impl ResetOffsets {
 /// The offsets of `group`. Fails if that of any partition cannot be read.
 fn committed(admin: &mut Admin, group: &str, kind: GroupKind) -> Outcome<Offsets> {
     Ok(admin.survey_group(group, kind, false)?.offsets)
-}
-
-/// The kind of `group`. Fails if it has active members, which would ignore the reset. An unknown
-/// group is allowed: the reset creates it.
-fn inactive_kind(admin: &mut Admin, group: &str, choice: KindChoice) -> Outcome<GroupKind> {
-    match choice.find(admin, group)? {
-        None => Ok(choice.or_consumer()),
-        Some(found) if found.group.members.is_empty() => Ok(found.kind),
-        Some(found) => Err(Failure::line(format!(
-            "group {group} has active members (state {}); stop them first",
-            found.group.state
-        ))),
-    }
 }
 
 impl Target {

@@ -6,7 +6,10 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use millrace_base::types::lean::LeanCollect;
 
-use super::{Admin, GroupKind, OffsetSpec, PartitionErrors, PartitionOffsets, missing};
+use super::{
+    Admin, GroupDescription, GroupDetails, GroupKind, OffsetSpec, PartitionErrors,
+    PartitionOffsets, missing,
+};
 use crate::{
     error::{ClientError, Result},
     group::{Committed, Offsets, Partitions},
@@ -47,7 +50,58 @@ pub struct ResetPlan {
 }
 
 #[doc(hidden)]
+impl GroupDetails {
+    /// The group's kind.
+    ///
+    /// # Errors
+    /// If the group has members, which would ignore a reset.
+    pub fn inactive_kind(&self) -> Result<GroupKind> {
+        let GroupDescription { group_id, state, members, .. } = &self.group;
+        if members.is_empty() {
+            return Ok(self.kind);
+        }
+        let mut text =
+            format!("group {group_id} has active members (state {state}); stop them first");
+        if self.kind == GroupKind::Consumer && members.iter().any(|it| it.instance_id.is_some()) {
+            text += "; a static member that has stopped stays until its session ends, or until \
+                     `millrace groups remove-members` removes it";
+        }
+        Err(ClientError::invalid(text))
+    }
+}
+
+#[doc(hidden)]
 impl Admin {
+    /// Describes a group, if it exists.
+    ///
+    /// # Errors
+    /// If it is not of the `named` kind.
+    pub fn find_group(
+        &mut self,
+        id: &str,
+        named: Option<GroupKind>,
+    ) -> Result<Option<GroupDetails>> {
+        match (self.group_details(id, None), named) {
+            (Err(error), _) if error.is_unknown_group() => Ok(None),
+            (Ok(found), Some(kind)) if found.kind != kind => Err(ClientError::invalid(format!(
+                "group {id} is a {} group, not a {} group",
+                found.kind.name(),
+                kind.name()
+            ))),
+            (found, _) => found.map(Some),
+        }
+    }
+
+    /// The kind of a group that is to be reset. An unknown group is allowed: the reset creates it,
+    /// as the `named` kind or else as a consumer group.
+    ///
+    /// # Errors
+    /// If it has members, or is not of the `named` kind.
+    pub fn inactive_kind(&mut self, id: &str, named: Option<GroupKind>) -> Result<GroupKind> {
+        let found = self.find_group(id, named)?;
+        found.map_or(Ok(named.unwrap_or(GroupKind::Consumer)), |it| it.inactive_kind())
+    }
+
     /// Computes the new offset of each of `partitions`. `committed` has the group's offsets, as
     /// [`Admin::survey_group`] returns them.
     ///

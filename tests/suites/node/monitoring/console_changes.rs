@@ -329,7 +329,7 @@ fn a_browser_signs_in_resets_a_group_skips_a_record_and_undoes_both() {
     let (member, value) = join(&secured);
     assert_eq!(value, "b");
     browser.click("#offsets [data-job=reset-offsets]");
-    assert!(browser.dialog("failed").contains("Stop them first."));
+    assert!(browser.dialog("failed").contains("stop them first"));
     drop(member);
     browser.click("#change-again");
     assert!(browser.dialog("preview").contains("Skips 1 record."));

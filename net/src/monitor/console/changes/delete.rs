@@ -201,14 +201,11 @@ impl Job for DeleteGroup {
     }
 
     fn plan(&self, user: &mut User) -> Result<(Plan, ())> {
-        let found = user.admin.group_details(&self.group, None)?;
-        if !found.group.members.is_empty() {
-            return Err(ClientError::invalid("The group has active members. Stop them first."));
-        }
-        let committed = user.admin.survey_group(&self.group, found.kind, false)?.offsets;
+        let kind = user.admin.group_details(&self.group, None)?.inactive_kind()?;
+        let committed = user.admin.survey_group(&self.group, kind, false)?.offsets;
         let ends = known_offsets(user, &committed.keys().cloned().collect(), OffsetSpec::Latest)?;
-        let kind = format!("a {} group", found.kind.name());
-        let mut items = vec![Item::new(&self.group, Some(kind), None)];
+        let mut items =
+            vec![Item::new(&self.group, Some(format!("a {} group", kind.name())), None)];
         let mut offsets = json!({});
         for (key, it) in &committed {
             let lag = ends.get(key).map(|end| counted(between(it.offset, *end), "record"));
@@ -216,7 +213,7 @@ impl Job for DeleteGroup {
             items.push(Item::new(name(key), Some(it.offset.to_string()), None).with_note(note));
             offsets[&*key.0][key.1.to_string()] = it.offset.into();
         }
-        let share = found.kind == GroupKind::Share;
+        let share = kind == GroupKind::Share;
         let undo =
             json!({ "group": self.group, "share": share, "to": "offsets", "offsets": offsets });
         let warning = "New members will start as in a new group, so they skip or repeat records. \

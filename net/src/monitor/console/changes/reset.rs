@@ -37,7 +37,7 @@ type Each = BTreeMap<String, BTreeMap<i32, Option<i64>>>;
 #[serde(deny_unknown_fields)]
 pub(super) struct Reset {
     group: String,
-    /// Whether a group that does not exist is created as a share group.
+    /// Whether the group must be a share group. One that does not exist is then created as such.
     #[serde(default)]
     share: bool,
     /// Without one, the reset is of all partitions with a committed offset.
@@ -72,7 +72,7 @@ impl Job for Reset {
     }
 
     fn plan(&self, user: &mut User) -> Result<(Plan, Self::Work)> {
-        let kind = self.inactive_kind(&mut user.admin)?;
+        let kind = user.admin.inactive_kind(&self.group, self.share.then_some(GroupKind::Share))?;
         let committed = user.admin.survey_group(&self.group, kind, false)?.offsets;
         let old = |key: &Key| committed.get(key).map(|it| it.offset);
         let (mut new, mut warnings) = self.targets(user, &committed)?;
@@ -125,19 +125,6 @@ impl Job for Reset {
 }
 
 impl Reset {
-    /// Fails if the group has members, which would ignore the reset.
-    fn inactive_kind(&self, admin: &mut Admin) -> Result<GroupKind> {
-        match admin.group_details(&self.group, None) {
-            Err(error) if error.is_unknown_group() && self.share => Ok(GroupKind::Share),
-            Err(error) if error.is_unknown_group() => Ok(GroupKind::Consumer),
-            Err(error) => Err(error),
-            Ok(found) if found.group.members.is_empty() => Ok(found.kind),
-            Ok(_) => Err(ClientError::invalid(
-                "The group has active members, which would ignore a reset. Stop them first.",
-            )),
-        }
-    }
-
     /// The new offsets, and a warning for each that is not the requested one.
     fn targets(&self, user: &mut User, committed: &Offsets) -> Result<(New, Vec<String>)> {
         let given = self.offsets.iter().flat_map(|(topic, all)| {
