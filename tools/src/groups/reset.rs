@@ -7,10 +7,10 @@ use std::{
 
 use clap::Args;
 use millrace_bench::csv_rows::Separator;
-use millrace_engine::{notice, text::escape_controls};
+use millrace_engine::{notice, text::escape_controls, types::lean::LeanCollect};
 use millrace_net::client::{
     admin::{Admin, GroupKind, ResetTarget},
-    group::{Offsets, Partitions},
+    group::{Committed, Offsets, Partitions},
 };
 
 use super::{
@@ -169,7 +169,8 @@ impl ResetOffsets {
                     "its offsets have changed meanwhile; run the command again",
                 ));
             }
-            Ok(admin.reset_offsets(group, kind, places)?)
+            let offsets = places.iter().map(|(key, offset)| (key.clone(), Committed::at(*offset)));
+            Ok(admin.reset_offsets(group, kind, &offsets.collect_map())?)
         });
         match refused {
             Ok(refused) => {

@@ -4,15 +4,13 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use millrace_base::types::lean::LeanCollect;
-
 use super::{
     Admin, GroupDescription, GroupDetails, GroupKind, OffsetSpec, PartitionErrors,
     PartitionOffsets, missing,
 };
 use crate::{
     error::{ClientError, Result},
-    group::{Committed, Offsets, Partitions},
+    group::{Offsets, Partitions},
 };
 
 /// Where a reset moves the offsets.
@@ -150,13 +148,11 @@ impl Admin {
         &mut self,
         group: &str,
         kind: GroupKind,
-        offsets: &PartitionOffsets,
+        offsets: &Offsets,
     ) -> Result<PartitionErrors> {
-        let offsets = offsets.iter().map(|(key, offset)| (key.clone(), Committed::at(*offset)));
-        let offsets: Offsets = offsets.collect_map();
         match kind {
-            GroupKind::Share => self.alter_share_offsets(group, &offsets),
-            _ => self.alter_group_offsets(group, &offsets),
+            GroupKind::Share => self.alter_share_offsets(group, offsets),
+            _ => self.alter_group_offsets(group, offsets),
         }
     }
 

@@ -11,6 +11,7 @@ use std::{
 use millrace_net::client::{
     admin::{Admin, GroupKind, NewTopic},
     config::{ClientConfig, ProducerConfig},
+    group::{Committed, Offsets},
     transaction::{TransactionConfig, TransactionalProducer},
 };
 use millrace_tests::{
@@ -129,6 +130,27 @@ fn each_reset_is_previewed_applied_and_undone_and_its_command_does_the_same() {
     eventually("the topic is new", || admin.create_topic(&NewTopic::new("t"), false).ok());
     commit(&mut admin, "g", "t", &[9]);
     assert_eq!((page.post("apply", &order).0, offsets(&mut admin, "g")), (409, vec![9]));
+}
+
+#[test]
+fn an_undo_restores_the_metadata_of_an_offset_that_still_exists() {
+    let (broker, listener, mut admin) = start_open(&[]);
+    let page = Page::new(&listener, "");
+    let old = Committed { metadata: "hunter2 ü".to_owned(), ..Committed::at(3) };
+    let old = Offsets::from([(("t".into(), 0), old)]);
+    admin.alter_group_offsets("g", &old).expect("it commits");
+    let reset = json!({ "group": "g", "topic": "t", "to": "latest" });
+    assert!(page.preview(RESET, &reset).0["warnings"].to_string().contains("clears the metadata"));
+    for (job, form) in [(RESET, &reset), ("delete-group", &json!({ "group": "g" }))] {
+        page.undo(&page.change(job, form));
+        assert_eq!(admin.group_offsets("g").as_ref(), Ok(&old), "{job}");
+    }
+    let report = page.change(RESET, &reset);
+    admin.delete_records("t", 0, 4).expect("they are deleted");
+    page.undo(&report);
+    let oldest = Offsets::from([(("t".into(), 0), Committed::at(4))]);
+    assert_eq!(admin.group_offsets("g"), Ok(oldest));
+    assert!(!command::done(&broker, &["audit", "--json"], "").contains("hunter2"));
 }
 
 #[test]

@@ -11,11 +11,12 @@ use serde_json::json;
 
 use super::{
     Command, Item, Job, Plan, Report, User,
+    reset::restoring,
     usage::{Usage, between, known_offsets, partitions_of, sizes},
 };
 use crate::{
     client::{
-        admin::{GroupKind, OffsetSpec, PartitionOffsets, ResetTarget},
+        admin::{OffsetSpec, PartitionOffsets, ResetTarget},
         cluster::TopicInfo,
         error::{ClientError, Result},
         group::Offsets,
@@ -206,24 +207,20 @@ impl Job for DeleteGroup {
         let ends = known_offsets(user, &committed.keys().cloned().collect(), OffsetSpec::Latest)?;
         let mut items =
             vec![Item::new(&self.group, Some(format!("a {} group", kind.name())), None)];
-        let mut offsets = json!({});
         for (key, it) in &committed {
             let lag = ends.get(key).map(|end| counted(between(it.offset, *end), "record"));
             let note = format!("The lag is {}.", lag.as_deref().unwrap_or("unknown"));
             items.push(Item::new(name(key), Some(it.offset.to_string()), None).with_note(note));
-            offsets[&*key.0][key.1.to_string()] = it.offset.into();
         }
-        let share = kind == GroupKind::Share;
-        let undo =
-            json!({ "group": self.group, "share": share, "to": "offsets", "offsets": offsets });
         let warning = "New members will start as in a new group, so they skip or repeat records. \
-                       An undo restores only the offsets.";
+                       An undo restores only the offsets and their metadata.";
         let plan = Plan {
             title: format!("Delete the group {}", self.group),
             items,
             warnings: Vec::from_iter((!committed.is_empty()).then(|| warning.to_owned())),
             needs: vec![(Operation::Delete, ResourceType::Group, self.group.clone())],
-            undo: (!committed.is_empty()).then_some(("reset-offsets", undo)),
+            undo: (!committed.is_empty())
+                .then(|| restoring(&self.group, kind, committed.keys(), &committed)),
             ..Plan::default()
         };
         Ok((plan, ()))

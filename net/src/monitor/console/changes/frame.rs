@@ -20,6 +20,7 @@ use crate::{
     admin::Status,
     audit::Outcome,
     client::error::{ClientError, Kind},
+    limits::METRICS_BODY_BYTES,
     security::scram::new_salt,
 };
 
@@ -65,6 +66,8 @@ pub(super) fn run<J: Job>(order: &Order, context: Context) -> Result<Value> {
     user.shows_records = shows_records;
     user.cursor = order.cursor.clone().filter(|_| !is_preview);
     let (mut plan, work) = job.plan(&mut user).map_err(|it| refusal(&it))?;
+    // The page could not send a larger form back, with the other fields of an order.
+    plan.undo.take_if(|it| it.1.to_string().len() > METRICS_BODY_BYTES - 1_024);
     if is_preview {
         let commands = plan.commands.take().unwrap_or_else(|| job.commands());
         return Ok(preview(&plan, &user, &lines(commands, &server)));

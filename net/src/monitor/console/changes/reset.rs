@@ -5,9 +5,10 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use millrace_engine::{
     acl::{Operation, ResourceType},
     text::utc,
+    types::lean::LeanCollect,
 };
 use serde::Deserialize;
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::{Command, Item, Job, Plan, Report, User};
 use crate::{
@@ -15,13 +16,19 @@ use crate::{
         admin::{Admin, Fetch, GroupKind, PartitionOffsets, ResetTarget},
         config::IsolationLevel,
         error::{ClientError, Result},
-        group::{Offsets, Partitions},
+        group::{Committed, Offsets, Partitions},
     },
     limits::{CONSOLE_BATCH_BYTES, CONSOLE_FETCH_BYTES, CONSOLE_ROWS},
 };
 
 const FORGETS: &str = "The group forgets its delivery counts, and which later records it has \
     finished. An undo does not restore those.";
+
+const CLEARS: &str = "This clears the metadata that consumers have committed with the old \
+    offsets, such as the stream time of Kafka Streams. Only the Undo button of its result restores \
+    that, and not the one in the Activity view.";
+
+const RESTORES: &str = "This also restores the metadata of the offsets. The command does not.";
 
 type Key = (Arc<str>, i32);
 
@@ -30,6 +37,9 @@ type New = BTreeMap<Key, Option<i64>>;
 
 /// The same by topic and partition, for JSON.
 type Each = BTreeMap<String, BTreeMap<i32, Option<i64>>>;
+
+/// The metadata of commits, by topic and partition.
+type Metadata = BTreeMap<String, BTreeMap<i32, String>>;
 
 /// Such as `{"group": "g", "topic": "t", "to": "earliest"}`, or
 /// `{"group": "g", "to": "offsets", "offsets": {"t": {"0": 17, "1": null}}}`.
@@ -49,6 +59,9 @@ pub(super) struct Reset {
     value: i64,
     #[serde(default)]
     offsets: Each,
+    /// What an undo stores with `offsets`.
+    #[serde(default)]
+    metadata: Metadata,
 }
 
 #[derive(Clone, Copy, Deserialize, PartialEq, Eq)]
@@ -87,30 +100,33 @@ impl Job for Reset {
             topic_ids.push(user.topic(topic)?.topic_id.to_string());
             needs.push((Operation::Read, ResourceType::Topic, topic.clone()));
         }
-        let mut undo = nested(new.keys().map(|key| (key, old(key))));
-        if kind == GroupKind::Share {
-            undo.values_mut().for_each(|it| it.retain(|_, old| old.is_some()));
-            warnings.push(FORGETS.to_owned());
-        }
+        let metadata = metadata_of(new.iter().map(|(key, new)| (key, self.metadata(key, *new))));
+        let had_metadata = |key| committed.get(key).is_some_and(|it| !it.metadata.is_empty());
+        warnings.extend((kind == GroupKind::Share).then(|| FORGETS.to_owned()));
+        warnings.extend(new.keys().any(had_metadata).then(|| CLEARS.to_owned()));
+        warnings.extend((!metadata.is_empty()).then(|| RESTORES.to_owned()));
         let to = if self.to == To::Skip { To::Offsets } else { self.to };
-        let share = kind == GroupKind::Share;
-        let undo = json!({ "group": self.group, "share": share, "to": "offsets", "offsets": undo });
         let plan = Plan {
             title: format!("Reset the offsets of the group {}", self.group),
             items: items(&mut user.admin, &new, &committed),
             basis: json!([topic_ids, kind.name()]),
             commands: Some(self.commands_for(&pinned, to)),
-            pinned: json!({ "to": "offsets", "offsets": pinned }),
+            pinned: json!({ "to": "offsets", "offsets": pinned, "metadata": metadata }),
             warnings,
             confirmation: None,
             needs,
-            undo: Some(("reset-offsets", undo)),
+            undo: Some(restoring(&self.group, kind, new.keys(), &committed)),
         };
         Ok((plan, (kind, new)))
     }
 
     fn apply(&self, (kind, new): Self::Work, user: &mut User) -> Result<Report> {
         let (stored, deleted) = split(&new);
+        let stored = stored.into_iter().map(|(key, offset)| {
+            let metadata = self.metadata(&key, Some(offset)).cloned().unwrap_or_default();
+            (key, Committed { metadata, ..Committed::at(offset) })
+        });
+        let stored: Offsets = stored.collect_map();
         let (admin, group) = (&mut user.admin, &self.group);
         let stored = (!stored.is_empty()).then(|| admin.reset_offsets(group, kind, &stored));
         let deleted = (!deleted.is_empty()).then(|| admin.delete_group_offsets(group, &deleted));
@@ -125,6 +141,12 @@ impl Job for Reset {
 }
 
 impl Reset {
+    /// Metadata belongs to its offset. So a partition gets none if retention has deleted that.
+    fn metadata(&self, (topic, index): &Key, new: Option<i64>) -> Option<&String> {
+        let is_as_given = self.offsets.get(&**topic)?.get(index) == Some(&new);
+        self.metadata.get(&**topic)?.get(index).filter(|_| is_as_given)
+    }
+
     /// The new offsets, and a warning for each that is not the requested one.
     fn targets(&self, user: &mut User, committed: &Offsets) -> Result<(New, Vec<String>)> {
         let given = self.offsets.iter().flat_map(|(topic, all)| {
@@ -206,14 +228,37 @@ impl Reset {
     }
 }
 
+/// The job and the form that give `partitions` back what the group has `committed`.
+pub(super) fn restoring<'a>(
+    group: &str,
+    kind: GroupKind,
+    partitions: impl Iterator<Item = &'a Key>,
+    committed: &Offsets,
+) -> (&'static str, Value) {
+    // A share group cannot lose the start offset of a single partition.
+    let share = kind == GroupKind::Share;
+    let old = partitions.map(|key| (key, committed.get(key)));
+    let old = Vec::from_iter(old.filter(|it| !share || it.1.is_some()));
+    let form = json!({
+        "group": group, "share": share, "to": "offsets",
+        "offsets": nested(old.iter().map(|(key, old)| (*key, old.map(|it| it.offset)))),
+        "metadata": metadata_of(old.iter().map(|(key, old)| (*key, old.map(|it| &it.metadata)))),
+    });
+    ("reset-offsets", form)
+}
+
+fn metadata_of<'a>(all: impl Iterator<Item = (&'a Key, Option<&'a String>)>) -> Metadata {
+    nested(all.filter_map(|(key, text)| Some((key, text.filter(|it| !it.is_empty())?.clone()))))
+}
+
 fn iso8601(time_ms: i64) -> String {
     format!("{:.3}", utc(Duration::from_millis(time_ms.try_into().unwrap_or(0))))
 }
 
-fn nested<'a>(offsets: impl Iterator<Item = (&'a Key, Option<i64>)>) -> Each {
-    let mut each = Each::new();
-    for ((topic, index), offset) in offsets {
-        each.entry(topic.to_string()).or_default().insert(*index, offset);
+fn nested<'a, V>(all: impl Iterator<Item = (&'a Key, V)>) -> BTreeMap<String, BTreeMap<i32, V>> {
+    let mut each = BTreeMap::<_, BTreeMap<_, _>>::new();
+    for ((topic, index), value) in all {
+        each.entry(topic.to_string()).or_default().insert(*index, value);
     }
     each
 }
