@@ -9,7 +9,7 @@ use std::{
 };
 
 use millrace_net::client::{
-    admin::{Admin, GroupKind, NewTopic},
+    admin::{Admin, GroupKind, NewTopic, OffsetSpec},
     config::{ClientConfig, ProducerConfig},
     group::{Committed, Offsets},
     transaction::{TransactionConfig, TransactionalProducer},
@@ -32,7 +32,7 @@ use rdkafka::{
 use serde_json::{Value, json};
 
 use super::{
-    HOSTILE, LISTENER, Listener,
+    HOSTILE, LISTENER, Listener, RECORDS,
     browser::Browser,
     commit, record,
     secured::{CHANGES, PASSWORD, Page, SecuredCluster, basic},
@@ -133,6 +133,45 @@ fn each_reset_is_previewed_applied_and_undone_and_its_command_does_the_same() {
 }
 
 #[test]
+fn a_skip_names_its_record_and_goes_up_to_a_chosen_one() {
+    let (broker, listener, mut admin) = start_open(&[RECORDS]);
+    let page = Page::new(&listener, "");
+    // Offset 5 is aborted, offset 6 is the marker, and offset 7 is the next record.
+    let config = ProducerConfig::new(broker.bootstrap());
+    let mut producer =
+        TransactionalProducer::connect(config, &TransactionConfig::new("x")).expect("made");
+    producer.begin().and_then(|()| producer.send(&record("t", 0, b"f"), None)).expect("sent");
+    eventually("it is stored", || {
+        admin.list_offset("t", 0, OffsetSpec::Latest).ok().filter(|it| it.offset == 6)
+    });
+    producer.abort().expect("aborted");
+    eventually("it has ended", || {
+        admin.list_offset("t", 0, OffsetSpec::Latest).ok().filter(|it| it.offset == 7)
+    });
+    command::done(&broker, &["produce", "--topic=t", "--partition=0"], "g\n");
+    let form = |last: Option<i64>| json!({ "group": "g", "topic": "t", "partition": 0, "to": "skip", "last": last });
+    for (old, last, at, parts) in [
+        (3, None, 3, ["the record at offset 3, from 2", "may be failing on a later one"]),
+        (5, None, 5, ["Its next record is at offset 7.", r#""uncommitted":"""#]),
+        (3, Some(7), 7, ["Z, and up to 4 records before it.", "--to-offset 8"]),
+    ] {
+        commit(&mut admin, "g", "t", &[old]);
+        let (plan, _) = page.preview(RESET, &form(last));
+        assert!(parts.iter().all(|it| plan.to_string().contains(it)), "{plan}");
+        assert_eq!(plan.to_string().contains("read_committed"), at == 5, "{plan}");
+        assert_eq!(plan["items"][0]["link"]["offset"], at);
+        page.change(RESET, &form(last));
+        assert_eq!(offsets(&mut admin, "g"), [at + 1]);
+    }
+    commit(&mut admin, "g", "t", &[3]);
+    for (last, reason) in [(2, "already passed"), (6, "no record at"), (i64::MAX, "no record at")] {
+        let (status, text) =
+            page.post("preview", &json!({ "job": RESET, "form": form(Some(last)) }));
+        assert!(status == 400 && text.to_string().contains(reason), "{status} {text}");
+    }
+}
+
+#[test]
 fn an_undo_restores_the_metadata_of_an_offset_that_still_exists() {
     let (broker, listener, mut admin) = start_open(&[]);
     let page = Page::new(&listener, "");
@@ -163,8 +202,9 @@ fn a_share_group_is_reset_and_wrong_forms_are_explained() {
         Vec::from_iter(progress.offsets().values().map(|it| it.offset))
     };
     page.change(RESET, &json!({ "group": "q", "share": true, "topic": "t", "to": "earliest" }));
-    let report =
-        page.change(RESET, &json!({ "group": "q", "topic": "t", "partition": 0, "to": "skip" }));
+    let skip = json!({ "group": "q", "topic": "t", "partition": 0, "to": "skip" });
+    assert!(page.preview(RESET, &skip).0["items"][0]["link"].is_null(), "the viewer is off");
+    let report = page.change(RESET, &skip);
     assert_eq!(starts(), [1, 0]);
     page.undo(&report);
     assert_eq!(starts(), [0, 0]);
@@ -351,14 +391,20 @@ fn a_browser_signs_in_resets_a_group_skips_a_record_and_undoes_both() {
     let (member, value) = join(&secured);
     assert_eq!(value, "b");
     browser.click("#offsets [data-job=reset-offsets]");
+    browser.click("#change-preview");
     assert!(browser.dialog("failed").contains("stop them first"));
     drop(member);
     browser.click("#change-again");
-    assert!(browser.dialog("preview").contains("Skips 1 record."));
+    assert!(browser.dialog("preview").contains("Skips the record at offset 1, from "));
     browser.apply();
     assert_eq!(join(&secured).1, "c");
     browser.undo();
     assert_eq!(offsets(&mut admin, "billing"), [1]);
+    browser.click("#offsets [data-job=reset-offsets]");
+    assert!(browser.preview(&[("last", "2")]).contains("and 1 record before it."));
+    browser.click("#change a");
+    browser.wait_for("#records .value, #change[open]", &["c"]);
+    browser.go_to(&secured.url("#group=billing"));
 
     let stored = "return document.cookie + localStorage.length + sessionStorage.length";
     assert_eq!(browser.run(stored, ""), "00");
@@ -398,7 +444,7 @@ fn a_browser_is_refused_a_stale_preview_and_a_change_without_the_right() {
     assert_eq!(offsets(&mut admin, "billing"), [2]);
     browser.click("#change-close");
     browser.click("#offsets [data-job=reset-offsets]");
-    assert!(browser.dialog("preview").contains("lacks the Read permission on Group:billing"));
+    assert!(browser.preview(&[]).contains("lacks the Read permission on Group:billing"));
     assert_eq!(browser.texts("#change-apply:disabled"), ["Apply"]);
 }
 

@@ -69,11 +69,13 @@ pub(super) struct Item {
     /// The effect in words. Figures that keep changing belong here, because only another name or
     /// value makes a preview stale.
     pub(super) note: String,
+    /// The fields of the page's address that shows the item's record.
+    pub(super) link: Option<Value>,
 }
 
 impl Item {
     pub(super) fn new(name: impl Into<String>, old: Option<String>, new: Option<String>) -> Self {
-        Self { name: name.into(), old, new, note: String::new() }
+        Self { name: name.into(), old, new, note: String::new(), link: None }
     }
 
     pub(super) fn with_note(self, note: impl Into<String>) -> Self {
@@ -81,7 +83,8 @@ impl Item {
     }
 
     pub(super) fn json(&self) -> Value {
-        json!({ "name": self.name, "old": self.old, "new": self.new, "note": self.note })
+        let Self { name, old, new, note, link } = self;
+        json!({ "name": name, "old": old, "new": new, "note": note, "link": link })
     }
 }
 

@@ -1,4 +1,4 @@
-//! The job that resets a group's offsets, or skips one record.
+//! The job that resets a group's offsets, or skips records up to one.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -14,8 +14,8 @@ use super::{Command, Item, Job, Plan, Report, User};
 use crate::{
     client::{
         admin::{Admin, Fetch, GroupKind, PartitionOffsets, ResetTarget},
-        config::IsolationLevel,
-        error::{ClientError, Result},
+        config::IsolationLevel::{self, ReadCommitted, ReadUncommitted},
+        error::{ClientError, Kind, Result},
         group::{Committed, Offsets, Partitions},
     },
     limits::{CONSOLE_BATCH_BYTES, CONSOLE_FETCH_BYTES, CONSOLE_ROWS},
@@ -29,6 +29,10 @@ const CLEARS: &str = "This clears the metadata that consumers have committed wit
     that, and not the one in the Activity view.";
 
 const RESTORES: &str = "This also restores the metadata of the offsets. The command does not.";
+
+const MAY_BE_LATER: &str = "This is the first record that the group has not committed. A \
+    consumer that commits after each batch may be failing on a later one. If so, go back and enter \
+    the offset from its log.";
 
 type Key = (Arc<str>, i32);
 
@@ -57,6 +61,8 @@ pub(super) struct Reset {
     /// The offset, the shift, or the time in ms.
     #[serde(default)]
     value: i64,
+    /// The last record to skip. Without one, that is the next record.
+    last: Option<i64>,
     #[serde(default)]
     offsets: Each,
     /// What an undo stores with `offsets`.
@@ -72,7 +78,7 @@ enum To {
     Time,
     Offset,
     Shift,
-    /// Past the next record.
+    /// Past a record.
     Skip,
     Offsets,
 }
@@ -89,6 +95,12 @@ impl Job for Reset {
         let committed = user.admin.survey_group(&self.group, kind, false)?.offsets;
         let old = |key: &Key| committed.get(key).map(|it| it.offset);
         let (mut new, mut warnings) = self.targets(user, &committed)?;
+        let skipped = match new.iter_mut().next().filter(|_| self.to == To::Skip) {
+            Some((key, Some(offset))) => {
+                Some(self.skip(user, key, old(key), offset, &mut warnings)?)
+            }
+            _ => None,
+        };
         let pinned = nested(new.iter().map(|(key, new)| (key, *new)));
         new.retain(|key, new| *new != old(key));
         let mut needs = vec![(Operation::Read, ResourceType::Group, self.group.clone())];
@@ -108,7 +120,7 @@ impl Job for Reset {
         let to = if self.to == To::Skip { To::Offsets } else { self.to };
         let plan = Plan {
             title: format!("Reset the offsets of the group {}", self.group),
-            items: items(&mut user.admin, &new, &committed),
+            items: skipped.map_or_else(|| items(&mut user.admin, &new, &committed), |it| vec![it]),
             basis: json!([topic_ids, kind.name()]),
             commands: Some(self.commands_for(&pinned, to)),
             pinned: json!({ "to": "offsets", "offsets": pinned, "metadata": metadata }),
@@ -176,19 +188,66 @@ impl Reset {
             To::Time => ResetTarget::Time(self.value.max(0)),
             To::Offset => ResetTarget::Offset(self.value),
             To::Shift => ResetTarget::ShiftBy(self.value),
-            To::Skip => ResetTarget::ShiftBy(0),
+            To::Skip => self.last.map_or(ResetTarget::ShiftBy(0), ResetTarget::Offset),
             To::Offsets => ResetTarget::Offsets(given),
         };
-        let mut plan = user.admin.plan_reset(&partitions, committed, &target)?;
-        if self.to == To::Skip {
-            for (key, offset) in &mut plan.offsets {
-                let none = || ClientError::invalid("The group has read every record here.");
-                *offset = next_record(&mut user.admin, key, *offset)?.ok_or_else(none)?.0 + 1;
-            }
-        }
+        let plan = user.admin.plan_reset(&partitions, committed, &target)?;
         let stored = plan.offsets.into_iter().map(|(key, offset)| (key, Some(offset)));
         let new = stored.chain(deleted.into_iter().map(|key| (key, None)));
         Ok((new.collect(), plan.notes.into_values().collect()))
+    }
+
+    /// Moves `offset` past the first record from there on, and describes that record.
+    fn skip(
+        &self,
+        user: &mut User,
+        key: &Key,
+        old: Option<i64>,
+        offset: &mut i64,
+        warnings: &mut Vec<String>,
+    ) -> Result<Item> {
+        let found = next_record(&mut user.admin, key, *offset, ReadUncommitted)?;
+        let wrong = |text: String| Err(ClientError::invalid(text));
+        let (at, time_ms) = match (self.last, found) {
+            (Some(last), _) if Some(last) < old => {
+                return wrong(format!("The group has already passed offset {last}."));
+            }
+            (Some(last), _) if found.is_none_or(|it| it.0 != last) => {
+                return wrong(format!("The partition has no record at offset {last}."));
+            }
+            (_, None) => return wrong("The group has read every record here.".to_owned()),
+            (_, Some(found)) => found,
+        };
+        // The search gives up in a long aborted transaction.
+        let committed = match next_record(&mut user.admin, key, at, ReadCommitted) {
+            Err(error) if error.kind() == Kind::Invalid => None,
+            found => found?.map(|it| it.0),
+        };
+        if committed != Some(at) {
+            let next = committed.map(|it| format!(" Its next record is at offset {it}."));
+            warnings.push(format!(
+                "A consumer with read_committed does not get this record, because of an aborted \
+                 or open transaction.{}",
+                next.unwrap_or_default()
+            ));
+        }
+        warnings.extend(self.last.is_none().then(|| MAY_BE_LATER.to_owned()));
+        let time = (time_ms >= 0).then(|| format!(", from {}", iso8601(time_ms)));
+        let earlier = match old.filter(|_| self.last.is_some()).map(|old| at - old) {
+            Some(count @ 1..) => format!(", and {} before it", records(count)),
+            None if self.last.is_some() => ", and all before it".to_owned(),
+            _ => String::new(),
+        };
+        *offset = at + 1;
+        let note = format!("Skips the record at offset {at}{}{earlier}.", time.unwrap_or_default());
+        let mut item = item(key, old, Some(*offset)).with_note(note);
+        item.link = user.shows_records.then(|| {
+            json!({
+                "topic": &*key.0, "view": "records", "partition": key.1, "offset": at,
+                "uncommitted": (committed != Some(at)).then_some(""),
+            })
+        });
+        Ok(item)
     }
 
     fn commands_for(&self, offsets: &Each, to: To) -> Vec<Command> {
@@ -210,7 +269,10 @@ impl Reset {
             To::Time => command.option("to-datetime", iso8601(self.value)),
             To::Offset => command.option("to-offset", self.value),
             To::Shift => command.option("shift-by", self.value),
-            To::Skip => command.option("shift-by", 1),
+            To::Skip => match self.last {
+                Some(last) => command.option("to-offset", last.saturating_add(1)),
+                None => command.option("shift-by", 1),
+            },
             To::Offsets => {
                 let each = offsets.iter().flat_map(|(topic, all)| {
                     all.iter().map(move |(index, offset)| (format!("{topic}:{index}"), offset))
@@ -273,12 +335,8 @@ fn split(new: &New) -> (PartitionOffsets, Partitions) {
 /// Each time costs a fetch, so only the first items get one, and none after an error.
 fn items(admin: &mut Admin, new: &New, committed: &Offsets) -> Vec<Item> {
     let mut fetches = CONSOLE_ROWS;
-    let item = |(key, new): (&Key, &Option<i64>)| {
+    let noted = |(key, new): (&Key, &Option<i64>)| {
         let old = committed.get(key).map(|it| it.offset);
-        let records = |count: i64| match count.unsigned_abs() {
-            1 => "1 record".to_owned(),
-            count => format!("up to {count} records"),
-        };
         let mut note = match new.zip(old).map(|(new, old)| new.saturating_sub(old)) {
             Some(count @ 1..) => format!("Skips {}. ", records(count)),
             Some(count @ ..0) => format!("Repeats {}. ", records(count)),
@@ -286,7 +344,7 @@ fn items(admin: &mut Admin, new: &New, committed: &Offsets) -> Vec<Item> {
         };
         if let Some(offset) = new.filter(|_| fetches > 0) {
             fetches -= 1;
-            match next_record(admin, key, offset) {
+            match next_record(admin, key, offset, ReadUncommitted) {
                 Ok(Some((_, time_ms @ 0..))) => {
                     note += &format!("The next record is from {}.", iso8601(time_ms));
                 }
@@ -295,17 +353,33 @@ fn items(admin: &mut Admin, new: &New, committed: &Offsets) -> Vec<Item> {
                 Err(_) => fetches = 0,
             }
         }
-        let text = |offset: Option<i64>| offset.map(|it| it.to_string());
-        Item::new(format!("{}-{}", key.0, key.1), text(old), text(*new)).with_note(note.trim_end())
+        item(key, old, *new).with_note(note.trim_end())
     };
-    new.iter().map(item).collect()
+    new.iter().map(noted).collect()
+}
+
+fn item(key: &Key, old: Option<i64>, new: Option<i64>) -> Item {
+    let text = |offset: Option<i64>| offset.map(|it| it.to_string());
+    Item::new(format!("{}-{}", key.0, key.1), text(old), text(new))
+}
+
+/// The records at `count` offsets.
+fn records(count: i64) -> String {
+    match count.unsigned_abs() {
+        1 => "1 record".to_owned(),
+        count => format!("up to {count} records"),
+    }
 }
 
 /// The offset and the time of the first record from `from` on. Transaction markers and compaction
 /// leave offsets without one. A batch that cannot be read counts as a record without a time.
-fn next_record(admin: &mut Admin, key: &Key, mut from: i64) -> Result<Option<(i64, i64)>> {
+fn next_record(
+    admin: &mut Admin,
+    key: &Key,
+    mut from: i64,
+    level: IsolationLevel,
+) -> Result<Option<(i64, i64)>> {
     for _ in 0..CONSOLE_ROWS {
-        let level = IsolationLevel::ReadUncommitted;
         let mut batches =
             match admin.fetch_once((&key.0, key.1), from, CONSOLE_FETCH_BYTES / 32, level)? {
                 Fetch::Batches(batches) => batches.capped(CONSOLE_BATCH_BYTES),

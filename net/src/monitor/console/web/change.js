@@ -1,8 +1,9 @@
 // The one dialog of every change: its form, its preview and its result.
 //
 // A view calls `defineJob` and shows a `changeButton`. No address opens the dialog or fills it in.
-/* global document */
+/* global document, window */
 
+import { href } from "./address.js";
 import { post } from "./api.js";
 import { visible } from "./contents.js";
 import { byId, html, span } from "./dom.js";
@@ -191,8 +192,10 @@ async function preview(job, form, back) {
   main.disabled = !canApply || Boolean(confirmation);
   const typed = html("input", { id: "change-confirmation", autocomplete: "off" });
   typed.addEventListener("input", () => (main.disabled = typed.value !== visible(confirmation)));
+  const effect = ({ note, link }) =>
+    [visible(note), link ? [" ", html("a", { href: href(link) }, "Show the record")] : null];
   draw("preview", title, [
-    items?.length > 0 ? itemTable(items, "Effect", (it) => visible(it.note)) : null,
+    items?.length > 0 ? itemTable(items, "Effect", effect) : null,
     items?.length === 0 ? paragraph("Nothing would change.", "") : null,
     [...warnings, ...obstacles].map((it) => paragraph(it)),
     canApply && !plan.canUndo ? paragraph("The console cannot undo this change.", "soft") : null,
@@ -259,6 +262,8 @@ document.addEventListener("click", ({ target }) => {
   const { job, form = "{}", complete } = target.closest?.("button[data-job]")?.dataset ?? {};
   if (job) openChange(job, JSON.parse(form), complete !== undefined);
 });
+// A link in a preview leads to a view that the dialog would cover.
+window.addEventListener("hashchange", () => dialog.querySelector("a") && dialog.close());
 dialog.addEventListener("cancel", (event) => {
   if (dialog.dataset.stage === "applying") event.preventDefault();
 });

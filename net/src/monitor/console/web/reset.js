@@ -6,9 +6,16 @@ import { changeButton, defineJob } from "./change.js";
 
 const JOB = "reset-offsets";
 
+const skipFields = ({ topic, partition }) => [{
+  name: "last",
+  label: `Skip up to and including the record at this offset of ${topic}-${partition}`,
+  type: "number",
+  placeholder: "The next record",
+}];
+
 defineJob(JOB, {
   title: ({ group }) => `Reset the offsets of the group ${group}`,
-  fields: () => [
+  fields: (given) => given.to === "skip" ? skipFields(given) : [
     { name: "topic", label: "Topic", placeholder: "All with offsets" },
     {
       name: "partition",
@@ -35,8 +42,9 @@ defineJob(JOB, {
     ].map(([name, label, type]) =>
       ({ name, label, type, required: true, shownIf: (it) => it.to === name })),
   ],
-  toForm: ({ topic, partition, to, ...values }, { group }) =>
-    ({ group, topic: topic.trim() || null, partition, to, value: values[to] }),
+  toForm: ({ topic, partition, to, ...values }, given) => given.to === "skip"
+    ? { ...given, ...values }
+    : { group: given.group, topic: topic.trim() || null, partition, to, value: values[to] },
 });
 
 /** @type {(group: string) => Child} */
@@ -44,4 +52,4 @@ export const resetButton = (group) => changeButton("Reset offsets", JOB, { group
 
 /** @type {(group: string, row: {topic: string, partition: number, lag: number}) => Child} */
 export const skipButton = (group, { topic, partition, lag }) =>
-  lag > 0 ? changeButton("Skip", JOB, { group, topic, partition, to: "skip" }, true) : null;
+  lag > 0 ? changeButton("Skip", JOB, { group, topic, partition, to: "skip" }) : null;
