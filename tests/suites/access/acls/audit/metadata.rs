@@ -97,6 +97,20 @@ fn a_topic_is_followed_from_its_creation_to_its_deletion() {
 }
 
 #[test]
+fn a_storage_error_has_an_unknown_outcome() {
+    let mut rig = Rig::start();
+    fs::write(rig.cluster.node(1).data_dir().join("t-0"), "no directory").expect("our own folder");
+    rig.root.ask(7, &creation("t", ("retention.ms", "-1"), false));
+    let partitions = vec![filled!(DeleteRecordsPartition { offset: -1 })];
+    let topics = vec![filled!(DeleteRecordsTopic { name: "t".into(), partitions: partitions })];
+    rig.root.ask(2, &filled!(DeleteRecordsRequest { topics: topics, timeout_ms: 60_000 }));
+    let is_it = |it: &Value| it["api"]["operation"] == "DeleteRecords";
+    let events = wait_for(&rig.cluster.bootstrap(), 0, |all| all.iter().any(is_it));
+    let event = events.into_iter().find(is_it).expect("it was found");
+    assert_eq!([&event["status"], &event["status_code"]], ["Unknown", "KAFKA_STORAGE_ERROR"]);
+}
+
+#[test]
 fn the_topics_of_a_streams_group_are_recorded_as_its_members() {
     let mut rig = Rig::start();
     rig.root.link.create_topic("lines", 1).expect("a topic");
