@@ -21,6 +21,7 @@ use millrace_net::{
 use crate::{
     bootstrap::Administration,
     failure::{Failure, Outcome},
+    gaps::Gaps,
     groups::parse_moment,
     json::printable,
     output::Output,
@@ -87,7 +88,8 @@ impl Audit {
         check_topic(&mut admin)?;
         let mut reader = Reader::default();
         reader.filter = self.filter();
-        let mut sources = self.sources(&mut admin, &reader)?;
+        let mut unavailable = Gaps::default();
+        let mut sources = self.sources(&mut admin, &reader, &mut unavailable)?;
         let (mut output, mut table) = (Output::new(), Columns(COLUMNS.map(|it| it.1)));
         if !self.json {
             output.line(&table.line(COLUMNS.map(|it| it.0.to_owned()), "DETAILS"))?;
@@ -104,7 +106,7 @@ impl Audit {
             output.flush()?;
             self.report_losses(&mut reader, &mut sightings);
             if !self.follow {
-                return Ok(());
+                return unavailable.fail(Ok(()));
             }
             thread::sleep(POLL);
             for source in &mut sources {
@@ -127,12 +129,23 @@ impl Audit {
         }
     }
 
-    fn sources(&self, admin: &mut Admin, reader: &Reader) -> Outcome<Vec<Source>> {
+    fn sources(
+        &self,
+        admin: &mut Admin,
+        reader: &Reader,
+        unavailable: &mut Gaps,
+    ) -> Outcome<Vec<Source>> {
         let mut sources = Vec::new();
         for partition in 0..AUDIT_PARTITIONS.into() {
             let is_here = |it: &Kind| it.partitions().contains(&partition);
             if self.kind.is_empty() || self.kind.iter().any(is_here) {
-                let mut unread = reader.offsets(admin, partition)?;
+                let mut unread = match reader.offsets(admin, partition) {
+                    Err(error) if error.is_retriable() && !self.follow => {
+                        unavailable.add_partition(&(AUDIT_TOPIC, partition), error);
+                        continue;
+                    }
+                    offsets => offsets?,
+                };
                 if self.follow && self.since.is_none() {
                     unread.start = unread.end;
                 }

@@ -315,6 +315,15 @@ fn a_lost_quorum_delays_the_events_and_blocks_no_login_and_no_produce() {
         cluster.node(last).log().contains("audit events are waiting").then_some(())
     });
     log_in(address, "eve", "guess").expect_err("it is refused");
+    let survivor = cluster.node(last).address();
+    if let Some(lost) = partitions_at(survivor, TOPIC).iter().position(|it| it.leader != last) {
+        let output = command::run(&["audit", "--timeout-ms=500", "-b", &survivor.to_string()], "");
+        let said = String::from_utf8_lossy(&output.stderr);
+        // A slow host can time out before the command has connected.
+        let is_named =
+            output.stdout.starts_with(b"TIME") && said.contains(&format!("{TOPIC}-{lost}"));
+        assert!(is_named || said.contains(&survivor.to_string()), "{output:?}");
+    }
     cluster.start_all();
     wait_for(&bootstrap, ACCESS, |it| logins(it, "eve", "Failure") == 1);
     let copies = records(&bootstrap, ACCESS).map_or(0, |it| it.len());
