@@ -255,11 +255,17 @@ fn in_a_browser_a_command_is_found_and_undone_by_a_user_who_may_read_the_log() {
     browser.go_to(&secured.url("#view=activity&resource=billing"));
     eventually("it filters", || (browser.texts("#activity tbody tr").len() == 3).then_some(()));
     browser.click("#activity [data-job=reset-offsets]");
-    assert!(browser.dialog("preview").contains("orders-052"));
+    let preview = browser.dialog("preview");
+    assert!(preview.contains("orders-052") && !preview.contains("since this event"), "{preview}");
     browser.apply();
     assert_eq!(offsets(&mut admin, "billing"), [2, 0, 0]);
     let newest = browser.wait_for_part("#activity tbody tr", "offset: 5 -> 2");
     assert!(newest.contains("ops") && newest.contains("browser=127.0.0.1"), "{newest}");
+    commit(&mut admin, "billing", "orders", &[4]);
+    browser.click("#change-close");
+    browser.wait_for_part("#activity tbody tr", "offset: 2 -> 4");
+    browser.click("#activity tbody tr:nth-child(2) [data-job]");
+    assert!(browser.dialog("preview").contains("Changed since this event: orders-0."));
     assert_eq!(browser.complaints(), json!([]));
 }
 

@@ -33,10 +33,25 @@ pub(in crate::monitor::console) fn undos(
         changed.entry((it.kind, it.name)).or_default().push(it);
     }
     let undos = shown.iter().enumerate().filter_map(|(at, it)| {
-        let (job, form) = undo(&changed.remove(&(it.kind, it.name))?)?;
-        Some(json!({ "at": at, "job": job, "form": form }))
+        let resources = changed.remove(&(it.kind, it.name))?;
+        let (job, form) = undo(&resources)?;
+        Some(json!({ "at": at, "job": job, "form": form, "after": after(&resources) }))
     });
     undos.collect()
+}
+
+/// The values that the event has left, by the names of its undo's items. The page warns if an item
+/// has another value now.
+fn after(resources: &[Resource<'_>]) -> Map<String, Value> {
+    let mut all = Map::new();
+    for Resource { data, .. } in resources {
+        if let Some(topic) = data["topic"].as_str() {
+            all.insert(format!("{topic}-{}", data["partition"]), data["new"]["offset"].clone());
+        } else if let Some(new) = data["new"].as_object() {
+            all.extend(new.clone());
+        }
+    }
+    all
 }
 
 /// Whether the request may have changed it, and its topic has not been deleted or replaced since.

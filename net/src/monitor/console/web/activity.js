@@ -109,7 +109,7 @@ function resources({ id, resources: all, resourceCount, undos, details, status }
     return html(
       "p",
       {},
-      undo ? changeButton("Undo", undo.job, undo.form, true) : null,
+      undo ? changeButton("Undo", undo.job, { ...undo.form, after: undo.after }, true) : null,
       it.status === status ? null : outcome(it.status),
       span("soft", `${visible(it.type)} `),
       html("b", {}, name(it.name)),

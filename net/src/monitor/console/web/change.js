@@ -174,11 +174,15 @@ function commandBlock(commands) {
   return [html("h4", {}, "Equivalent command ", copy), html("pre", {}, text)];
 }
 
-/** @type {(job: string, form: Form, back: (() => void) | null) => Promise<void>} */
-async function preview(job, form, back) {
+/**
+ * The undo of an audit event has the values that the event has left in `after`, by item.
+ * @type {(job: string, given: Form, back: (() => void) | null) => Promise<void>}
+ */
+async function preview(job, given, back) {
+  const { after = {}, ...form } = given;
   const isCurrent = draw("loading", "Preparing the preview…", null);
   const backButton = back && button("back", "Back", back);
-  const again = () => preview(job, form, back);
+  const again = () => preview(job, given, back);
   const plan = await post("preview", { job, form }).catch((error) => {
     const buttons = [backButton, button("again", "Try again", again, true)];
     if (isCurrent()) draw("failed", "There is no preview", paragraph(error.message), buttons);
@@ -192,6 +196,9 @@ async function preview(job, form, back) {
   main.disabled = !canApply || Boolean(confirmation);
   const typed = html("input", { id: "change-confirmation", autocomplete: "off" });
   typed.addEventListener("input", () => (main.disabled = typed.value !== visible(confirmation)));
+  const newer = (items ?? []).filter((it) => Object.hasOwn(after, it.name) && `${after[it.name]}` !== `${it.old}`);
+  const names = newer.slice(0, 5).map((it) => it.name).join(", ") + (newer.length > 5 ? " and more" : "");
+  if (names) warnings.unshift(`Changed since this event: ${names}. This undo also removes those later changes.`);
   const effect = ({ note, link }) =>
     [visible(note), link ? [" ", html("a", { href: href(link) }, "Show the record")] : null];
   draw("preview", title, [
