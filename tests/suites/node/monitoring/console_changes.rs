@@ -446,6 +446,14 @@ fn a_browser_is_refused_a_stale_preview_and_a_change_without_the_right() {
     browser.click("#offsets [data-job=reset-offsets]");
     assert!(browser.preview(&[]).contains("lacks the Read permission on Group:billing"));
     assert_eq!(browser.texts("#change-apply:disabled"), ["Apply"]);
+
+    secured.run(&format!("acls add {acl} Describe --topic orders"), "");
+    secured.run(&format!("acls remove --force {acl} Read --topic orders"), "");
+    let form = json!({ "group": "billing", "topic": "orders", "partition": 0, "to": "skip" });
+    eventually("a skip names the permission", || {
+        let text = secured.page("ops").post("preview", &json!({ "job": RESET, "form": form })).1;
+        text.as_str()?.contains("lacks the Read permission on Topic:orders").then_some(())
+    });
 }
 
 #[test]

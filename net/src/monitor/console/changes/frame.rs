@@ -91,7 +91,14 @@ fn refusal(error: &ClientError) -> Refusal {
         _ if error.is_authorization_failure() => Status::FORBIDDEN,
         _ => Status::FAILED_DEPENDENCY,
     };
-    Refusal::new(status, error.to_string())
+    let advice = match error.kind() {
+        Kind::TimedOut => {
+            ". The console could not check the change, so it has not sent it. That node may be \
+             waiting for another node or for the quorum. See the Overview."
+        }
+        _ => "",
+    };
+    Refusal::new(status, format!("{error}{advice}"))
 }
 
 fn lines(commands: Vec<Command>, (address, is_secured): &(String, bool)) -> Vec<String> {

@@ -118,8 +118,9 @@ impl Job for Reset {
         warnings.extend(new.keys().any(had_metadata).then(|| CLEARS.to_owned()));
         warnings.extend((!metadata.is_empty()).then(|| RESTORES.to_owned()));
         let to = if self.to == To::Skip { To::Offsets } else { self.to };
+        let what = if self.to == To::Skip { "Skip records" } else { "Reset the offsets" };
         let plan = Plan {
-            title: format!("Reset the offsets of the group {}", self.group),
+            title: format!("{what} of the group {}", self.group),
             items: skipped.map_or_else(|| items(&mut user.admin, &new, &committed), |it| vec![it]),
             basis: json!([topic_ids, kind.name()]),
             commands: Some(self.commands_for(&pinned, to)),
@@ -206,8 +207,14 @@ impl Reset {
         offset: &mut i64,
         warnings: &mut Vec<String>,
     ) -> Result<Item> {
-        let found = next_record(&mut user.admin, key, *offset, ReadUncommitted)?;
         let wrong = |text: String| Err(ClientError::invalid(text));
+        let found = match next_record(&mut user.admin, key, *offset, ReadUncommitted) {
+            Err(error) if error.is_authorization_failure() => {
+                let lack = user.viewer.lack(Operation::Read, ResourceType::Topic.named(&key.0));
+                return wrong(format!("{lack} A skip needs Read on the group too."));
+            }
+            found => found?,
+        };
         let (at, time_ms) = match (self.last, found) {
             (Some(last), _) if Some(last) < old => {
                 return wrong(format!("The group has already passed offset {last}."));

@@ -8,9 +8,12 @@ use super::{
     Command, Item, Job, Plan, Report, User,
     sender::{Contents, Sender, partition_for, readers},
 };
-use crate::client::{
-    error::{ClientError, Result},
-    partitioner::Strategy,
+use crate::{
+    client::{
+        error::{ClientError, Result},
+        partitioner::Strategy,
+    },
+    layout::counted,
 };
 
 /// Such as `{"topic": "t", "key": "k", "value": [0, 255], "headers": [["name", "value"]]}`.
@@ -75,14 +78,15 @@ impl Job for SendRecord {
             ));
         }
         let what = match (&self.value, key) {
-            (Some(value), _) => format!("A value of {} bytes", value.get().len()),
+            (Some(value), _) => format!("A value of {}", counted(value.get().len(), "byte")),
             (None, Some(_)) => {
                 warnings.push("A compacted topic deletes the key's earlier records.".to_owned());
                 "A tombstone".to_owned()
             }
             (None, None) => return Err(ClientError::invalid("A tombstone needs a key.")),
         };
-        let key = key.map_or("no key".to_owned(), |it| format!("a key of {} bytes", it.len()));
+        let key =
+            key.map_or("no key".to_owned(), |it| format!("a key of {}", counted(it.len(), "byte")));
         let topics: &[&str] = &[&self.topic];
         let note = (!self.is_previewed).then(|| readers(&mut user.admin, topics).concat());
         let item =

@@ -128,7 +128,7 @@ const refreshView = poller(
   },
   (error) => {
     document.body.classList.toggle("refused", error instanceof Refusal);
-    note("refusal", error instanceof Refusal ? error.message : `No answer: ${error.message}`);
+    note("refusal", error instanceof Refusal ? error.message : `No response: ${error.message}`);
   },
 );
 

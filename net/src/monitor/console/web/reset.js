@@ -14,7 +14,7 @@ const skipFields = ({ topic, partition }) => [{
 }];
 
 defineJob(JOB, {
-  title: ({ group }) => `Reset the offsets of the group ${group}`,
+  title: ({ group, to }) => `${to === "skip" ? "Skip records" : "Reset the offsets"} of the group ${group}`,
   fields: (given) => given.to === "skip" ? skipFields(given) : [
     { name: "topic", label: "Topic", placeholder: "All with offsets" },
     {
