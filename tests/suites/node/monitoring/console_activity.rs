@@ -261,9 +261,9 @@ fn in_a_browser_a_command_is_found_and_undone_by_a_user_who_may_read_the_log() {
     assert_eq!(offsets(&mut admin, "billing"), [2, 0, 0]);
     let newest = browser.wait_for_part("#activity tbody tr", "offset: 5 -> 2");
     assert!(newest.contains("ops") && newest.contains("browser=127.0.0.1"), "{newest}");
-    commit(&mut admin, "billing", "orders", &[4]);
+    commit(&mut admin, "billing", "orders", &[1]);
     browser.click("#change-close");
-    browser.wait_for_part("#activity tbody tr", "offset: 2 -> 4");
+    browser.wait_for_part("#activity tbody tr", "offset: 2 -> 1");
     browser.click("#activity tbody tr:nth-child(2) [data-job]");
     assert!(browser.dialog("preview").contains("Changed since this event: orders-0."));
     assert_eq!(browser.complaints(), json!([]));

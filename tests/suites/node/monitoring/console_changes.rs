@@ -149,7 +149,11 @@ fn a_skip_names_its_record_and_goes_up_to_a_chosen_one() {
         admin.list_offset("t", 0, OffsetSpec::Latest).ok().filter(|it| it.offset == 7)
     });
     command::done(&broker, &["produce", "--topic=t", "--partition=0"], "g\n");
-    let form = |last: Option<i64>| json!({ "group": "g", "topic": "t", "partition": 0, "to": "skip", "last": last });
+    let form = |last: Option<i64>| {
+        json!({
+            "group": "g", "topic": "t", "partition": 0, "to": "skip", "last": last,
+        })
+    };
     for (old, last, at, parts) in [
         (3, None, 3, ["the record at offset 3, from 2", "may be failing on a later one"]),
         (5, None, 5, ["Its next record is at offset 7.", r#""uncommitted":"""#]),

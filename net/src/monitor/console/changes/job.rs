@@ -84,7 +84,11 @@ impl Item {
 
     pub(super) fn json(&self) -> Value {
         let Self { name, old, new, note, link } = self;
-        json!({ "name": name, "old": old, "new": new, "note": note, "link": link })
+        let mut json = json!({ "name": name, "old": old, "new": new, "note": note });
+        if let Some(link) = link {
+            json["link"] = link.clone();
+        }
+        json
     }
 }
 
