@@ -86,7 +86,9 @@ impl Audited<AlterUserScramCredentialsResponse> for AlterUserScramCredentialsReq
             let old = mechanism.and_then(|it| changes.before.image.scram_credential(user, it));
             let data = json!({
                 "old": old.map(|it| json!({ "mechanism": name, "iterations": it.iterations })),
-                "new": iterations.map(|it| json!({ "mechanism": name, "iterations": it })),
+                "new": iterations.map(|it| {
+                    json!({ "mechanism": name, "iterations": it, "password": { "hidden": true } })
+                }),
             });
             changes.add(Place::new("User", user), codes.get(user).copied().unwrap_or(0), data);
         }

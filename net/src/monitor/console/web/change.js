@@ -279,5 +279,6 @@ dialog.addEventListener("close", () => {
   if (dialog.open) return;
   shown++;
   dialog.replaceChildren();
+  if (dialog.dataset.stage === "result") dialog.dispatchEvent(new Event("applied"));
   delete dialog.dataset.stage;
 });

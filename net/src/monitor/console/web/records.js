@@ -232,6 +232,8 @@ byId("format").addEventListener("change", ({ target }) => {
 });
 byId("cancel").addEventListener("click", () => running?.abort());
 byId("more").addEventListener("click", proceed);
+// The other views poll. This one would lack a record that the dialog has just sent.
+byId("change").addEventListener("applied", () => reader && openRecords(topic));
 byId("records").addEventListener("click", ({ target }) => {
   const row = target.closest("[data-record]");
   if (row) toggle(row.dataset.record);

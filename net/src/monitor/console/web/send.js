@@ -34,7 +34,7 @@ defineJob(SEND, {
     { name: "keyFormat", label: "Format of the key", options: [TEXT, HEX, ["null", "No key"]] },
     { name: "valueFormat", label: "Format of the value", options: [TEXT, HEX, ["null", "None, for a tombstone"]] },
     { name: "partition", label: "Partition", type: "number", placeholder: "By the key" },
-    { name: "key", label: "Key", required: true, shownIf: (it) => it.keyFormat !== "null" },
+    { name: "key", label: 'Key, or choose "No key" above', required: true, shownIf: (it) => it.keyFormat !== "null" },
     {
       name: "value",
       label: "Value, which is sent as it is, without a schema",
