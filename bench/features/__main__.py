@@ -103,6 +103,8 @@ class Runner:
                 if cpu_s >= before * SETTLED:
                     break
                 before = cpu_s
+            else:
+                print(f"{work.name}: Kafka has not settled; raise --warm-ups", file=sys.stderr)
         return self.kafka
 
     def measure(self, work: Work, side: str, size: str, run: int) -> report.Row:

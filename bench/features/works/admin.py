@@ -4,6 +4,15 @@ from ..process import until
 from ..trial import Trial, expect, work
 from ..wire import Struct, decode, request
 
+# Millrace prepares the first files of new partitions in the background, for at most this long.
+PREPARATION_S = 60
+
+
+def create_settled(trial: Trial, count: int, width: int, configs: dict[str, str]) -> list[str]:
+    topics = trial.create(count, width, configs)
+    trial.broker.process.settle(PREPARATION_S)
+    return topics
+
 
 def repeat(trial: Trial, times: int, api: str, **fields: object) -> list[Struct]:
     """Measures one request many times, and returns the distinct responses."""
@@ -16,16 +25,14 @@ def repeat(trial: Trial, times: int, api: str, **fields: object) -> list[Struct]
 @work("metadata", 500, "500 Metadata requests for {n} partitions in 5 topics")
 def metadata(trial: Trial) -> None:
     width = max(1, trial.n // 5)
-    topics = [{"Name": it} for it in trial.create(5, width, {})]
-    # Millrace prepares the partitions' first files in the background. create-topics counts that.
-    trial.broker.process.settle(60)
+    topics = [{"Name": it} for it in create_settled(trial, 5, width, {})]
     for response in repeat(trial, 500, "Metadata", Topics=topics):
         expect([len(it["Partitions"]) for it in response["Topics"]], [width] * 5, "partitions")
 
 
 @work("describe-configs", 50, "50 DescribeConfigs requests for {n} topics")
 def describe_configs(trial: Trial) -> None:
-    topics = trial.create(trial.n, 1, {"retention.ms": "123456789"})
+    topics = create_settled(trial, trial.n, 1, {"retention.ms": "123456789"})
     resources = [{"ResourceType": 2, "ResourceName": it} for it in topics]
     for response in repeat(trial, 50, "DescribeConfigs", Resources=resources):
         values = [it["Value"] for result in response["Results"] for it in result["Configs"]]
@@ -34,7 +41,7 @@ def describe_configs(trial: Trial) -> None:
 
 @work("create-topics", 50, "Create {n} topics in one request", fsync=True)
 def create_topics(trial: Trial) -> None:
-    with trial.measured():
+    with trial.measured(after_s=PREPARATION_S):
         topics = trial.create(trial.n, 1, {})
     expect(trial.offsets(topics), [0] * trial.n, "end offsets")
 
@@ -43,7 +50,7 @@ def create_topics(trial: Trial) -> None:
     "delete-topics", 50, "Delete {n} topics in one request, until their files are gone", fsync=True
 )
 def delete_topics(trial: Trial) -> None:
-    topics = set(trial.create(trial.n, 1, {}))
+    topics = set(create_settled(trial, trial.n, 1, {}))
     until(lambda: len(list(trial.broker.data.glob(f"{trial.name}-*"))) == trial.n, "directories")
     with trial.measured():
         trial.delete_topics()

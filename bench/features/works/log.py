@@ -43,6 +43,15 @@ RECOMPRESS = "Produce {n} uncompressed batches of %s to a topic with %s"
     "zstd",
     cpu_aim=0.85,
 )
+@work(
+    "recompress-lz4-zstd",
+    200,
+    "Produce {n} lz4 batches of 64 KB to a topic with zstd",
+    (64, 1000),
+    "lz4",
+    "zstd",
+    cpu_aim=0.85,
+)
 def produce(
     trial: Trial,
     shape: tuple[int, int],
