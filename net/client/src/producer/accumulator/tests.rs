@@ -6,6 +6,7 @@ use millrace_base::{
 };
 
 use super::*;
+use crate::producer::batch::Stamp;
 
 const BACKOFF: Duration = Duration::from_millis(100);
 
@@ -18,7 +19,15 @@ struct Bed {
 }
 
 impl Bed {
+    /// The partition knows the producer already.
     fn new(change: impl FnOnce(&mut ProducerConfig)) -> Self {
+        let mut bed = Self::unknown(change);
+        let earlier = Stamp { producer_id: 7, epoch: 0, base_sequence: -1 };
+        bed.queues.queues[0].sequences.settled(earlier);
+        bed
+    }
+
+    fn unknown(change: impl FnOnce(&mut ProducerConfig)) -> Self {
         let mut config = ProducerConfig::new("a:1");
         config.batch_size = 200;
         config.linger_ms = 5;
@@ -177,6 +186,29 @@ fn a_batch_behind_a_retry_is_sent_again_behind_it() {
     let second = bed.drain_one();
     assert_eq!(sequence(&second), (0, 1));
     assert!(bed.settle(second, appended(1)));
+}
+
+/// Kafka would store the second batch, although it has refused the first.
+#[test]
+fn nothing_follows_a_first_batch_until_the_partition_has_stored_one() {
+    use ErrorCode::{MessageTooLarge, NotEnoughReplicas, NotLeaderOrFollower};
+    for code in [MessageTooLarge, NotEnoughReplicas, NotLeaderOrFollower] {
+        let mut bed = Bed::unknown(|_| ());
+        for size in [10, 10, 150, 150, 150] {
+            bed.add(&vec![0; size]);
+        }
+        bed.queues.set_flushing(true);
+        let first = bed.drain_one();
+        assert!(bed.drains_nothing());
+        assert!(!bed.settle(first, refused(code)));
+        bed.after(BACKOFF);
+        let retry = bed.drain_one();
+        assert_eq!(sequence(&retry), (0, 0));
+        assert!(bed.drains_nothing());
+        assert!(bed.settle(retry, appended(0)));
+        let following = [(); 3].map(|()| sequence(&bed.drain_one()).1);
+        assert_eq!(following, if code == MessageTooLarge { [1, 2, 3] } else { [2, 3, 4] });
+    }
 }
 
 #[test]

@@ -4,7 +4,7 @@
 //! numbers cannot be closed here. The first batch that fails stops all sending until
 //! [`Accumulator::restart`] brings a new epoch.
 
-use super::{Accumulator, Done, Sequences};
+use super::{Accumulator, Done};
 use crate::error::ClientError;
 
 impl<O> Accumulator<O> {
@@ -12,7 +12,7 @@ impl<O> Accumulator<O> {
     pub(crate) fn restart(&mut self, producer_id: i64, epoch: i16) {
         assert!(self.incomplete.is_empty(), "every batch of the previous epoch has its result");
         for slot in std::mem::take(&mut self.numbered) {
-            self.queues[slot].sequences = Sequences::default();
+            self.queues[slot].sequences.restart();
         }
         self.is_transactional = true;
         self.transaction_failure = None;
