@@ -227,7 +227,10 @@ pub(crate) const TOPIC_PARTITIONS_MAX: usize = 10_000;
 const _: () = assert!(PARTITIONS_MAX * (TOPIC_NAME_BYTES_MAX + 64) <= GROUP_FOUND_BYTES_MAX);
 
 /// Bytes of one setting's value in the metadata log.
-pub const METADATA_VALUE_BYTES_MAX: usize = 32 << 10;
+pub(crate) const METADATA_VALUE_BYTES_MAX: usize = 32 << 10;
+
+/// Bytes of a new value of a setting: as many as DescribeConfigs can return.
+pub const SETTING_VALUE_BYTES_MAX: usize = i16::MAX as usize;
 
 /// Bytes of a group's id in the metadata log: as many as the protocol can carry.
 pub(crate) const METADATA_GROUP_ID_BYTES_MAX: usize = i16::MAX as usize;

@@ -155,11 +155,11 @@ fn topics_that_cannot_be_made_are_refused_in_kafkas_words() {
         new(|it| drop(it.configs.insert("retention.ms".to_owned(), None))),
         Refusal::InvalidConfig(text("Null value not supported for topic configs: retention.ms"))
     );
-    let long = "1:1,".repeat(10_000) + "1:1";
+    let long = "1:1,".repeat(8_191) + "1:10";
     let configs = [("leader.replication.throttled.replicas".to_owned(), Some(long))].into();
     let topic = NewTopic { configs, ..NewTopic::with_defaults("new") };
     let refusal = refusal(&Command::CreateTopic(topic));
-    assert!(refusal.message().ends_with("is longer than 32768 bytes."), "{refusal}");
+    assert!(refusal.message().ends_with("is longer than 32767 bytes."), "{refusal}");
 }
 
 #[test]

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use millrace_engine::limits::METADATA_VALUE_BYTES_MAX;
+use millrace_engine::limits::SETTING_VALUE_BYTES_MAX;
 use millrace_net::client::admin::{Admin, AlterOp, Resource};
 
 use super::layout::{Assignment, Layout, list};
@@ -40,7 +40,7 @@ pub(crate) fn set(
     }
     for (topic, sides) in topics {
         let changes = REPLICAS.into_iter().zip(sides).map(|(name, pairs)| {
-            let text = Some(list(pairs)).filter(|text| text.len() <= METADATA_VALUE_BYTES_MAX);
+            let text = Some(list(pairs)).filter(|text| text.len() <= SETTING_VALUE_BYTES_MAX);
             AlterOp::Set(name.to_owned(), text.unwrap_or_else(|| "*".to_owned()))
         });
         admin.alter_configs(&Resource::Topic(topic.to_owned()), &changes.collect::<Vec<_>>())?;

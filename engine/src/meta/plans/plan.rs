@@ -407,10 +407,10 @@ impl State {
     }
 }
 
-/// Whether the values fit their record. Before a value is checked, since that repeats it in its
+/// Whether the values fit a response. Before a value is checked, since that repeats it in its
 /// refusal.
 pub(super) fn check_lengths(overrides: &Overrides) -> Result<(), Refusal> {
-    let most = limits::METADATA_VALUE_BYTES_MAX;
+    let most = limits::SETTING_VALUE_BYTES_MAX;
     match overrides.iter().find(|(_, value)| value.len() > most) {
         Some((setting, _)) => {
             let message = format!("The value of {setting} is longer than {most} bytes.");
