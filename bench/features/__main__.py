@@ -16,6 +16,7 @@ import signal
 import sys
 import tempfile
 import traceback
+from collections.abc import Callable
 from contextlib import ExitStack, closing
 from pathlib import Path
 
@@ -29,20 +30,29 @@ SIZES = {"usual": 1, "large": 10}
 SETTLED = 0.85
 
 
+def positive[T: (int, float)](kind: type[T]) -> Callable[[str], T]:
+    def positive_number(text: str) -> T:
+        if not 0 < (number := kind(text)) < math.inf:
+            raise ValueError(text)
+        return number
+
+    return positive_number
+
+
 def parse() -> argparse.Namespace:
     parser = argparse.ArgumentParser("python -m bench.features", description=__doc__)
     add = parser.add_argument
     add("works", nargs="*", default=["*"], help="names or patterns, such as 'recompress-*'")
-    add("--list", action="store_true", help="describe the works, and run none")
+    add("--list", action="store_true", help="describe the works at the large size, and run none")
     add("--out", type=Path, default=Path("target/features"), help="for runs.tsv and the data")
-    add("--runs", type=int, default=3, help="runs of each work, side and size (3)")
+    add("--runs", type=positive(int), default=3, help="runs of each work, side and size (3)")
     add("--sizes", nargs="+", choices=SIZES, default=list(SIZES))
     add("--sides", nargs="+", choices=["millrace", "baseline", "peer"])
-    add("--scale", type=float, default=1, help="multiplies all sizes; 0.01 only checks the works")
+    add("--scale", type=positive(float), default=1, help="multiplies all sizes; 0.01 only checks")
     add("--millrace", default=os.environ.get("MILLRACE_BIN", "millrace"), metavar="BINARY")
     add("--baseline", metavar="BINARY", help="a second Millrace to compare with")
     add("--reuse", type=Path, metavar="TSV", help="take the peer's figures from this runs.tsv")
-    add("--warm-ups", type=int, default=6, help="the most unmeasured runs on Kafka (6)")
+    add("--warm-ups", type=positive(int), default=6, help="the most warm-up runs of Kafka (6)")
     add("--set", action="append", default=[], metavar="NAME=VALUE", help="a setting for --millrace")
     add(
         "--wrap",
@@ -68,6 +78,11 @@ def parse() -> argparse.Namespace:
     for binary in filter(None, [options.millrace, options.baseline]):
         if not options.list and not shutil.which(binary):
             parser.error(f"{binary} was not found; name the binary with --millrace")
+    for command in filter(None, [options.wrap.split(), options.attach.split()]):
+        if not shutil.which(command[0]):
+            parser.error(f"{command[0]} was not found")
+    if not all("=" in it for it in options.set):
+        parser.error("--set takes NAME=VALUE")
     return options
 
 
@@ -80,6 +95,7 @@ class Runner:
         self.kafka: Broker | None = None
         self.kafka_settings = ""
         self.warm: set[str] = set()
+        self.unsettled: list[str] = []
 
     def close(self) -> None:
         if self.kafka:
@@ -104,7 +120,7 @@ class Runner:
                     break
                 before = cpu_s
             else:
-                print(f"{work.name}: Kafka has not settled; raise --warm-ups", file=sys.stderr)
+                self.unsettled.append(work.name)
         return self.kafka
 
     def measure(self, work: Work, side: str, size: str, run: int) -> report.Row:
@@ -157,9 +173,14 @@ def main() -> str | None:
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     _, most_files = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (most_files, most_files))
-    saved = report.load(options.reuse) if options.reuse else []
     options.out = options.out.absolute()
-    options.out.mkdir(parents=True, exist_ok=True)
+    try:
+        saved = report.load(options.reuse) if options.reuse else []
+        options.out.mkdir(parents=True, exist_ok=True)
+    except OSError as error:
+        return str(error)
+    except ValueError as error:
+        return f"{options.reuse} is no runs.tsv of this benchmark: {error}"
     if (options.out / "runs.tsv").exists():
         (options.out / "runs.tsv").copy(options.out / "previous.tsv")
     rows: list[report.Row] = []
@@ -177,6 +198,8 @@ def main() -> str | None:
                 runner.close()
             report.save(options.out / "runs.tsv", rows)
     print(report.table(rows))
+    if runner.unsettled:
+        print(f"Kafka had not settled, so raise --warm-ups for: {' '.join(runner.unsettled)}")
     return f"These works failed: {' '.join(failed)}" if failed else None
 
 

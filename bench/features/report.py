@@ -9,7 +9,8 @@ from .trial import WORKS, Work
 
 GROWTH_AIM = 12
 HEAD = "work|size|CPU s|peer|ratio|aim|elapsed s|peer|ratio|aim|growth|worst|peer is"
-LEGEND = f"""Medians at the largest size that was run. ! marks a missed aim.
+LEGEND = f"""Medians at the largest size that was run, whose unit --list names.
+A ratio is our figure divided by the peer's, so lower is better. ! marks one above its aim.
 Growth is our CPU time at the large size to that at the usual one, and its aim is {GROWTH_AIM}.
 Worst is the highest ratio of a figure to its aim."""
 
@@ -31,13 +32,13 @@ def save(path: Path, rows: list[Row]) -> None:
 
 
 def load(path: Path) -> list[Row]:
-    with path.open(newline="") as file:
-        return [
-            Row(work, side, size, float(scale), int(n), int(run), float(cpu), float(elapsed))
-            for work, side, size, scale, n, run, cpu, elapsed in list(
-                csv.reader(file, "excel-tab")
-            )[1:]
-        ]
+    lines = [it.split("\t") for it in path.read_text("utf-8-sig").splitlines() if it]
+    if lines[:1] != [list(Row._fields)]:
+        raise ValueError("its first line does not name the columns")
+    return [
+        Row(work, side, size, float(scale), int(n), int(run), float(cpu), float(elapsed))
+        for work, side, size, scale, n, run, cpu, elapsed in lines[1:]
+    ]
 
 
 def ratio(ours: float | None, theirs: float | None) -> float | None:
