@@ -77,6 +77,15 @@ fn a_topic_with_small_batches_gets_all_lines_that_fit_in_order() {
 }
 
 #[test]
+fn a_line_that_is_too_large_for_the_producer_is_named() {
+    let broker = Broker::start(Options::default().with_shards(1));
+    let input = format!("a\n{}\nc\n", "x".repeat(1 << 20));
+    let complaint = failed(&["produce", "t", "-b", &broker.bootstrap()], &input);
+    assert!(complaint.contains("1 of 3 records failed: line 2: a record of"), "{complaint}");
+    assert_eq!(consumed(&broker, "t", &["--from-beginning", "-e"]), "a\nc\n");
+}
+
+#[test]
 fn keys_codecs_and_formats_come_through() {
     let broker = Broker::start(Options::default());
     for codec in ["none", "gzip", "snappy", "lz4", "zstd"] {

@@ -34,8 +34,8 @@ pub(crate) struct Fields {
     /// Print each record's headers
     #[arg(long, conflicts_with = "format")]
     print_headers: bool,
-    /// Separator between the fields of a record
-    #[arg(long, default_value = "\t", conflicts_with = "format")]
+    /// Separator between the fields of a record [default: a tab]
+    #[arg(long, default_value = "\t", hide_default_value = true, conflicts_with = "format")]
     key_separator: String,
     /// Text to print for a null key or value
     #[arg(long, default_value = "null")]

@@ -40,7 +40,7 @@ impl Layout {
                     parts.headers = parse_headers(headers, number)?;
                     rest = behind;
                 }
-                None => self.tolerate(number, "headers delimiter")?,
+                None => self.tolerate(number, "headers delimiter", delimiter)?,
             }
         }
         if let Some(separator) = &self.key_separator {
@@ -49,7 +49,7 @@ impl Layout {
                     parts.key = self.or_null(key);
                     rest = behind;
                 }
-                None => self.tolerate(number, "key separator")?,
+                None => self.tolerate(number, "key separator", separator)?,
             }
         }
         parts.value = self.or_null(rest);
@@ -61,12 +61,15 @@ impl Layout {
         (!null).then_some(field)
     }
 
-    fn tolerate(&self, number: u64, missing: &str) -> Outcome {
+    fn tolerate(&self, number: u64, missing: &str, text: &str) -> Outcome {
         if self.ignore_error {
             return Ok(());
         }
-        let advice =
-            "add one, or pass --property ignore.error=true to send the whole line as the value";
+        let advice = if text.contains('\\') {
+            "a backslash in it is no escape, so for a tab write $'\\t' in the shell"
+        } else {
+            "add one, or pass --property ignore.error=true to send the whole line as the value"
+        };
         Err(Failure::line(format!("line {number} has no {missing}; {advice}")))
     }
 }
@@ -107,6 +110,14 @@ mod tests {
         assert!(layout.parse(b"kv", 2).is_err());
         let layout = Layout { ignore_error: true, ..layout };
         assert_eq!(layout.parse(b"kv", 2).expect("tolerated").key, None);
+    }
+
+    #[test]
+    fn a_separator_with_an_escape_is_explained() {
+        let layout = Layout { key_separator: Some(r"\t".into()), ..Layout::default() };
+        assert_eq!(layout.parse(br"k\tv", 1).expect("as it is").key, Some(&b"k"[..]));
+        let failure = layout.parse(b"k\tv", 1).expect_err("a tab is not that text");
+        assert!(format!("{failure:?}").contains("is no escape"), "{failure:?}");
     }
 
     #[test]

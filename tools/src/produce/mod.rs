@@ -52,7 +52,7 @@ pub(crate) struct Produce {
     /// Send to this partition [default: chosen by the partitioner]
     #[arg(long)]
     partition: Option<i32>,
-    /// Split each line into key and value at this separator
+    /// Split each line into key and value at this separator; for a tab, write $'\t' in the shell
     #[arg(long, short = 'K', value_name = "TEXT")]
     key_separator: Option<String>,
     /// Use this key for every record
@@ -186,7 +186,7 @@ impl Produce {
                     value: encoded_value.as_deref().or(parts.value),
                     headers: &parts.headers,
                 };
-                self.send(producer, &record, tally).map_err(explain)?;
+                self.send(producer, (&record, sent), tally).map_err(explain)?;
             }
         }
     }
@@ -194,7 +194,7 @@ impl Produce {
     fn send(
         &self,
         producer: &Producer,
-        record: &ProducerRecord<'_>,
+        (record, line): (&ProducerRecord<'_>, u64),
         tally: &Tally,
     ) -> Result<(), ClientError> {
         let sent = match self.sync {
@@ -202,7 +202,7 @@ impl Produce {
             false => producer.send(record, None),
         };
         let Err(error) = sent else { return Ok(()) };
-        tally.add(1, Some(&error));
+        tally.add(1, Some(&error.during(&format!("line {line}"))));
         // The next record may well be fine.
         if error.kind() == Kind::Invalid && self.partition.is_none() { Ok(()) } else { Err(error) }
     }
