@@ -156,8 +156,10 @@ class Trial:
                 profiler.send_signal(signal.SIGINT)
 
     @contextmanager
-    def measured(self, process: Process | None = None, after_s: float = 3) -> Iterator[None]:
-        """The CPU time includes what the process still does for `after_s` after the work."""
+    def measured(
+        self, process: Process | None = None, is_done: Callable[[], bool] = lambda: True
+    ) -> Iterator[None]:
+        """The CPU time includes what the process does afterwards, until it `is_done` and idle."""
         process = process or self.broker.process
         self.quiesce()
         with self.profiled(process.pid):
@@ -165,7 +167,8 @@ class Trial:
             begun = time.perf_counter()
             yield
             elapsed = time.perf_counter() - begun
-            self.figures = (process.settle(after_s) - before, elapsed)
+            until(is_done, "the work in the background", 0.5)
+            self.figures = (process.settle() - before, elapsed)
 
     def command(self, ours: str, peer: Sequence[str], stdin: Path = Path(os.devnull)) -> bytes:
         """Measures `millrace` with the arguments `ours`, or the peer. Returns its output."""

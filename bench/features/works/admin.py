@@ -4,13 +4,11 @@ from ..process import until
 from ..trial import Trial, expect, work
 from ..wire import Struct, decode, request
 
-# Millrace prepares the first files of new partitions in the background, for at most this long.
-PREPARATION_S = 60
-
 
 def create_settled(trial: Trial, count: int, width: int, configs: dict[str, str]) -> list[str]:
+    """Millrace prepares the partitions' first files in the background, as create-topics counts."""
     topics = trial.create(count, width, configs)
-    trial.broker.process.settle(PREPARATION_S)
+    trial.broker.process.settle(60)
     return topics
 
 
@@ -41,7 +39,11 @@ def describe_configs(trial: Trial) -> None:
 
 @work("create-topics", 50, "Create {n} topics in one request", fsync=True)
 def create_topics(trial: Trial) -> None:
-    with trial.measured(after_s=PREPARATION_S):
+    def is_prepared() -> bool:
+        first_files = trial.broker.data.glob(f"{trial.name}-*/*.next")
+        return trial.is_peer or len(list(first_files)) == trial.n
+
+    with trial.measured(is_done=is_prepared):
         topics = trial.create(trial.n, 1, {})
     expect(trial.offsets(topics), [0] * trial.n, "end offsets")
 
