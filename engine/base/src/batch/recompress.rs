@@ -19,13 +19,13 @@ pub struct Compression {
 
 impl Compression {
     /// The bytes that it compresses in about the time that `quick_bytes` of gzip output take to
-    /// decompress. A level above the default can be a hundred times slower, so it is never quick.
+    /// decompress. gzip takes that long even for a request that is too small to wait for its turn,
+    /// and zstd above its default level can be a hundred times slower, so these are never quick.
     pub(super) fn quick_input_bytes(self, quick_bytes: usize) -> usize {
         match (self.codec, self.level) {
             (Codec::None, _) => usize::MAX,
             (Codec::Lz4 | Codec::Snappy, _) => quick_bytes,
             (Codec::Zstd, None | Some(..=3)) => quick_bytes / 2,
-            (Codec::Gzip, None | Some(..=6)) => quick_bytes / 8,
             (Codec::Zstd | Codec::Gzip, _) => 0,
         }
     }
@@ -97,8 +97,7 @@ mod tests {
             (Codec::Zstd, Some(3), 32 << 10, true),
             (Codec::Zstd, Some(3), 16 << 10, false),
             (Codec::Zstd, Some(4), 1 << 20, false),
-            (Codec::Gzip, None, 128 << 10, true),
-            (Codec::Gzip, None, 64 << 10, false),
+            (Codec::Gzip, None, 1 << 20, false),
             (Codec::Gzip, Some(9), 1 << 20, false),
         ];
         for (to, level, quick_bytes, is_quick) in cases {
