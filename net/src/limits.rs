@@ -35,7 +35,7 @@ pub(crate) const PARTITIONS_ASKED_AT_ONCE: usize = 64;
 pub(crate) const TOPICS_CHANGED_AT_ONCE: usize = 32;
 
 /// The same for all requests to a node, beside one for each request. It is half of the metadata
-/// writer's queue. The shards divide it, but each gets at least [`TOPICS_CHANGED_AT_ONCE`].
+/// writer's queue. The shards divide it.
 pub(crate) const TOPICS_CHANGED_PER_NODE: usize = 512;
 
 /// How long the heartbeat of a streams group waits for its internal topics to be created.

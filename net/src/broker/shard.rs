@@ -276,7 +276,7 @@ fn broker_of(plan: &Plan, shard: Shard<RealEnv>, recorder: Rc<Recorder>) -> Brok
         share_downloads: DownloadBudget::new(scale.apply(limits::SHARE_DOWNLOAD_BYTES_PER_SHARD)),
         watch_budget: WatchBudget::new(scale.apply(limits::WATCH_BYTES_PER_SHARD)),
         describing: Semaphore::new(1),
-        changing: Semaphore::new(changes.max(limits::TOPICS_CHANGED_AT_ONCE)),
+        changing: Semaphore::new(changes.max(1)),
         wide_responses: Default::default(),
         deleting: Semaphore::new(limits::DELETING_PER_SHARD),
         sessions: RefCell::new(sessions),

@@ -36,8 +36,17 @@ fn alter_groups(broker: SocketAddr, client: usize) -> Vec<i16> {
 
 #[test]
 fn many_long_requests_do_not_overflow_the_metadata_queue() {
+    alter_from_many_clients(2);
+}
+
+#[test]
+fn many_shards_do_not_overflow_the_metadata_queue() {
+    alter_from_many_clients(48);
+}
+
+fn alter_from_many_clients(shards: usize) {
     const CLIENTS: usize = 100;
-    let broker = Broker::start(Options::default().with_shards(2));
+    let broker = Broker::start(Options::default().with_shards(shards));
     let (address, start) = (broker.address(), &Barrier::new(CLIENTS));
     thread::scope(|scope| {
         for client in 0..CLIENTS {

@@ -110,11 +110,15 @@ pub(in crate::handler) async fn change_each<T, F: Future>(
     // A request can always queue one command. The others need a permit of the shard, so that a few
     // long requests cannot fill the writer's queue.
     let own = &Semaphore::new(1);
+    // No change overtakes one that waits for its permit.
+    let in_turn = &Semaphore::new(1);
     let changes = topics.into_iter().map(change).map(async |change| {
+        let turn = in_turn.acquire(1).await;
         let _permit = match broker.changing.try_acquire(1) {
             Some(permit) => permit,
             None => own.acquire(1).await,
         };
+        drop(turn);
         change.await
     });
     in_order(changes, at_once).await
