@@ -158,6 +158,8 @@ class Runner:
             if (side := sides[(run + turn) % len(sides)], size) not in reused:
                 rows.append(self.measure(work, side, size, run + 1))
                 print(*rows[-1], sep="\t", file=sys.stderr)
+        if self.kafka and self.kafka.kept:
+            self.close()
         return rows
 
 

@@ -19,7 +19,6 @@ log.flush.interval.messages=1
 log.dirs={folder}/data
 listeners=PLAINTEXT://127.0.0.1:{plain}
 auto.create.topics.enable=false
-log.cleaner.backoff.ms=500
 log.segment.delete.delay.ms=0
 group.initial.rebalance.delay.ms=0
 group.streams.initial.rebalance.delay.ms=0
@@ -64,6 +63,8 @@ class Broker:
         self.ports = free_ports("plain", "controller", "tls", "sasl", "http")
         self.address = f"127.0.0.1:{self.ports['plain']}"
         self.wrapper = wrapper
+        # The topics that later runs of the same work use again, by the work's size.
+        self.kept: dict[int, list[str]] = {}
         text = (COMMON + ("" if binary else KAFKA) + settings).replace("{folder}", str(self.folder))
         for name, port in self.ports.items():
             text = text.replace(f"{{{name}}}", str(port))

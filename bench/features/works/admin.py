@@ -8,8 +8,17 @@ from ..wire import Struct, decode, request
 def create_settled(trial: Trial, count: int, width: int, configs: dict[str, str]) -> list[str]:
     """Millrace prepares the partitions' first files in the background, as create-topics counts."""
     topics = trial.create(count, width, configs)
-    trial.broker.process.settle(60)
+    if not trial.is_peer:
+        trial.broker.process.settle(60)
     return topics
+
+
+def create_once(trial: Trial, count: int, width: int, configs: dict[str, str]) -> list[str]:
+    """Kafka needs minutes to create and delete thousands of partitions."""
+    if trial.n not in trial.broker.kept:
+        trial.broker.kept[trial.n] = create_settled(trial, count, width, configs)
+        trial.topics.clear()
+    return trial.broker.kept[trial.n]
 
 
 def repeat(trial: Trial, times: int, api: str, **fields: object) -> list[Struct]:
@@ -23,14 +32,14 @@ def repeat(trial: Trial, times: int, api: str, **fields: object) -> list[Struct]
 @work("metadata", 500, "500 Metadata requests for {n} partitions in 5 topics")
 def metadata(trial: Trial) -> None:
     width = max(1, trial.n // 5)
-    topics = [{"Name": it} for it in create_settled(trial, 5, width, {})]
+    topics = [{"Name": it} for it in create_once(trial, 5, width, {})]
     for response in repeat(trial, 500, "Metadata", Topics=topics):
         expect([len(it["Partitions"]) for it in response["Topics"]], [width] * 5, "partitions")
 
 
 @work("describe-configs", 50, "50 DescribeConfigs requests for {n} topics")
 def describe_configs(trial: Trial) -> None:
-    topics = create_settled(trial, trial.n, 1, {"retention.ms": "123456789"})
+    topics = create_once(trial, trial.n, 1, {"retention.ms": "123456789"})
     resources = [{"ResourceType": 2, "ResourceName": it} for it in topics]
     for response in repeat(trial, 50, "DescribeConfigs", Resources=resources):
         values = [it["Value"] for result in response["Results"] for it in result["Configs"]]

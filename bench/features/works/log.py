@@ -123,7 +123,13 @@ def list_offsets(trial: Trial) -> None:
     expect(found, offsets, "offsets")
 
 
-@work("compact", 200_000, "Compact {n} records, of which half stay", fsync=True)
+@work(
+    "compact",
+    200_000,
+    "Compact {n} records, of which half stay",
+    fsync=True,
+    settings="log.cleaner.backoff.ms=500",
+)
 def compact(trial: Trial) -> None:
     topic, keys = trial.topic(), trial.n // 2
     keyed = (b"%d\t%b" % (at % keys, it) for at, it in enumerate(records.lines(2 * keys)))
