@@ -256,6 +256,11 @@ impl<O> Accumulator<O> {
             return None;
         }
         let first = queue.batches.front()?;
+        // The imitations of other clients take that risk, as those clients do.
+        let is_native = matches!(self.batching, Batching::Native);
+        if is_native && first.stamp.is_none() && queue.sequences.could_overtake(producer_id) {
+            return None;
+        }
         queue.sequences.may_send(first.stamp, producer_id).then_some(0)
     }
 

@@ -35,17 +35,21 @@ pub(crate) struct Sequences {
 
 impl Sequences {
     /// Whether a batch may be sent now. A numbered batch must be the oldest unresolved one, so
-    /// retries go one at a time. A new batch needs a free in-flight slot and no gap.
-    ///
-    /// Until the partition knows the producer ID, there is only one slot. Kafka takes any sequence
-    /// number from an unknown producer, so a batch could overtake one that it has refused.
+    /// retries go one at a time. A new batch needs a free in-flight slot and no gap. It also waits
+    /// for batches of an earlier producer ID, because the broker does not order batches across IDs.
     pub(crate) fn may_send(&self, stamp: Option<Stamp>, producer_id: i64) -> bool {
         let Some(stamp) = stamp else {
-            let is_known = self.known_id == Some(producer_id);
-            let slots = if is_known { IDEMPOTENT_IN_FLIGHT_MAX } else { 1 };
-            return !self.gap && self.open.len() < slots;
+            let is_same = self.producer.is_some_and(|(known, _)| known == producer_id);
+            let has_free_slot = self.open.len() < IDEMPOTENT_IN_FLIGHT_MAX;
+            return !self.gap && has_free_slot && (is_same || self.open.is_empty());
         };
         self.open.front() == Some(&stamp.base_sequence)
+    }
+
+    /// Whether a new batch could overtake an open one that the broker refuses. Kafka takes any
+    /// sequence number from a producer ID that the partition does not know.
+    pub(crate) fn could_overtake(&self, producer_id: i64) -> bool {
+        self.known_id != Some(producer_id) && !self.open.is_empty()
     }
 
     /// During a gap, returns the only sequence number that may be sent.
@@ -152,10 +156,9 @@ mod tests {
     fn five_are_open_and_no_more() {
         let mut sequences = Sequences::default();
         let stamps: Vec<Stamp> = (0..5).map(|_| sequences.number(7, 0, 1)).collect();
+        assert!(!sequences.may_send(None, 7));
         sequences.settled(stamps[0]);
         assert!(sequences.may_send(None, 7));
-        sequences.number(7, 0, 1);
-        assert!(!sequences.may_send(None, 7));
     }
 
     #[test]

@@ -48,7 +48,11 @@ mod tests {
     use millrace_base::batch::{Codec, Header, NewRecord};
 
     use super::{super::Verdict, *};
-    use crate::{config::ProducerConfig, producer::batch::Batch, wire::ErrorCode};
+    use crate::{
+        config::ProducerConfig,
+        producer::batch::{Appended, Batch},
+        wire::ErrorCode,
+    };
 
     const RECORD: NewRecord<'static> =
         NewRecord { timestamp_ms: 0, key: None, value: Some(b"v"), headers: &[] };
@@ -64,6 +68,11 @@ mod tests {
     fn a_failed_batch_stops_the_transaction_until_the_next_epoch() {
         let (mut queues, now) = (Accumulator::new(&ProducerConfig::new("a:1")), Instant::now());
         queues.add_partition("t".into(), 0);
+        queues.restart(7, 2);
+        // The partition knows the producer from an earlier epoch, so two batches can be in flight.
+        let earlier = send(&mut queues, now);
+        let stored = queues.settle(now, earlier, Verdict::Appended(Appended::UNKNOWN_OFFSET));
+        queues.told(stored.expect("it is complete").serial());
         queues.restart(7, 3);
         let (first, second) = (send(&mut queues, now), send(&mut queues, now));
         // Without a transaction, this batch would be resent under an epoch of the producer's own.
