@@ -32,7 +32,7 @@ def save(path: Path, rows: list[Row]) -> None:
 
 
 def load(path: Path) -> list[Row]:
-    lines = [it.split("\t") for it in path.read_text("utf-8-sig").splitlines() if it]
+    lines = [it for it in csv.reader(path.read_text("utf-8-sig").splitlines(), "excel-tab") if it]
     if lines[:1] != [list(Row._fields)]:
         raise ValueError("its first line does not name the columns")
     return [
