@@ -1,4 +1,4 @@
-# Builds the files of a release for a tag such as v0.7.0, and attaches them to a draft.
+# Builds the files of a release for a tag such as v0.8.0, and attaches them to a draft.
 name: release
 on:
   push:
