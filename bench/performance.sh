@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Measures what docs/performance.md reports for this host's disk, except core-costs, in under two
-# hours. on-device.sh runs the sections on an imitated device.
+# Measures what docs/performance.md reports for this host's disk, except batching and core-costs,
+# in under two hours. on-device.sh runs the sections on an imitated device.
 #
 #   performance.sh OUT [SECTION...]   runs these sections, or those up to `growth`
 #   performance.sh --list             prints each section's planned seconds and its command
@@ -25,11 +25,14 @@ plan() { sections+=("$1") planned_s[$1]=$2 commands[$1]=${*:3}; }
 bench='millrace bench run --out OUT'
 settled='--preheat-limit 600'
 both="--targets millrace,kafka $settled --repetitions 5"
-paced="$bench $both --warmup 2 --duration 10"
+fair='millrace bench fair --out OUT --preheat-limit 300 --repetitions 5'
+# This varies only the guarantee. The batches have the default size of Kafka's Java client.
+guarantees="$fair --duration 6 --batch-size 16k"
 checks=log.retention.check.interval.ms=15000
 
-plan latency-1k 310 "$paced" --rate 1k --linger-ms 0
-plan latency-20k 270 "$paced" --rate 20k
+plan latency-1k 400 "$guarantees" --acks all --fsync-floor OUT --rate 1k --linger-ms 0
+plan latency-10k 400 "$guarantees" --acks all --fsync-floor OUT --rate 10k --linger-ms 5
+plan replicas 700 "$guarantees" --vary acks=all,1 --replication-factor 3 --rate 200 --linger-ms 0
 plan capacity 1180 "$bench" capacity "$both" --duration 8
 plan retention 780 "$bench" --targets millrace+$checks,kafka+$checks "$settled" --rate 25k \
   --partitions 3 --batch-size 64k --topic-config retention.bytes=268435456 --duration 300
@@ -40,21 +43,22 @@ plan startup 60 RUNS=5 startup.py OUT
 plan growth 70 growth.sh OUT
 cited=("${sections[@]}")
 
-# These are for on-device.sh. The warm-up of the second fills the page cache to its limit.
+plan batching 1800 "$fair" --duration 2 --rate 5k --design grid --vary batch.size=16384,131072
+
+# These are for on-device.sh. The warm-up of device-share fills the page cache to its limit.
+plan shards 500 "$guarantees" --acks all --fsync-floor OUT --rate 2k --linger-ms 0 --partitions 64 \
+  --producers 20 --consumers 0 --arrivals poisson --cpus shared \
+  --targets millrace+shards=1,millrace+shards=8,millrace+shards=32,kafka
 plan device-capacity 340 "$bench" capacity "$both" --load keyed,full-batches --duration 5 \
   --write-limit 4GB
 plan device-share 600 "$bench" capacity "$both" --load keyed,full-batches --warmup 5 --duration 10
 
 # These too run only if they are named. Their runs are short, so they give rough figures.
-plan latency-10k 750 "$paced" --rate 10k --linger-ms 0
 plan core-costs 500 RUNS=5 DURATION=6 core-costs.sh OUT
 plan epoll 260 "$bench" --targets millrace+millrace.io.backend=epoll,millrace --rate 10k \
   --linger-ms 0 --vary mode=paced,saturate --warmup 1 --duration 10 --repetitions 5
 plan one-node 1890 RUNS=3 DURATION=4 LONG_RUNS=3 LONG_DURATION=15 FACTOR=64 PREHEAT=120 ceiling.sh OUT
 plan busy-disk 125 BROKERS=millrace DEVICES=basic busy-disk.sh OUT replay catchup compaction read
-plan replicated 185 millrace bench run --out OUT --targets millrace-3+shards=1,kafka-3 --cpus shared \
-  --replication-factor 3 --partitions 12 --rate 5000 --linger-ms 0 --consumers 0 \
-  --warmup 1 --duration 3 --repetitions 5
 plan fail-over 320 KILLS=4 KAFKA_KILLS=1 RESTARTS=1 PARTITIONS=6 fail-over.sh OUT
 plan cuts 20 CUTS=4 fail-over.sh OUT cuts
 plan transactions 155 RUNS=3 PREHEAT=60 DURATION=3 transactions.sh OUT
@@ -124,8 +128,8 @@ for section; do
   mkdir "$out/$section"
   drain
   run_section "$section" || status=$?
-  # `bench run` exits with 3 if a run is invalid. Such a result is kept, unless records are missing.
-  if [[ $status = 3 && ${commands[$section]} = "$bench "* ]] &&
+  # The benchmark exits with 3 if a run is invalid. Such a result is kept, unless records are missing.
+  if [[ $status = 3 && ${commands[$section]} = 'millrace bench '* ]] &&
     (check_delivery "$out/$section/result.json"); then
     result='kept, with an invalid run'
   elif [ "$status" != 0 ]; then
