@@ -8,10 +8,12 @@ import statistics
 import sys
 from collections.abc import Iterator
 from dataclasses import dataclass
+from itertools import product
 from pathlib import Path
 
 from matplotlib.axes import Axes
 from matplotlib.figure import Figure
+from matplotlib.ticker import LogLocator, NullLocator
 
 # The start of the server's name, its label and its colour. Readers who are colour-blind can tell these apart.
 SERVERS = [
@@ -20,9 +22,6 @@ SERVERS = [
     ("sink", "Ceiling, fsync", "#999999"),
 ]
 PACED = {
-    "latency-1k": "1,000 records/s",
-    "latency-10k": "10,000 records/s",
-    "latency-20k": "20,000 records/s,\nlinger.ms=5",
     "retention": "25,000 records/s,\nunder retention",
     "light": "1,000 records/s",
     "latency": "20,000 records/s",
@@ -43,6 +42,13 @@ MAXIMUM = {
     "retention-16k": "12, under retention",
     "retention-64k": "The same at 64 KiB",
 }
+BATCHING = {
+    f"linger.ms={linger},batch.size={kib << 10}": f"linger.ms={linger}, {kib} KiB"
+    for linger in (0, 5, 20)
+    for kib in (16, 128)
+}
+GUARANTEES = {"flushed": "With fsync", "written": "Without fsync"}
+ACKS_MARKERS = {"all": "o", "1": "s", "0": "^"}
 
 
 @dataclass
@@ -94,6 +100,7 @@ def read_result(path: Path) -> Iterator[Run]:
                 records_per_s=run["throughput_records_per_s"],
                 p50_ms=run["ack_p50_us"] and run["ack_p50_us"] / 1000,
                 p99_ms=run["ack_p99_us"] and run["ack_p99_us"] / 1000,
+                end_to_end_ms=run["end_to_end_p50_us"] and run["end_to_end_p50_us"] / 1000,
                 cpu_us_per_record=run["broker_cpu_us_per_record"],
             )
             yield Run(",".join(point["settings"]), point["target"], figures)
@@ -177,10 +184,43 @@ def draw_ratios(runs: Runs, loads: dict[str, str], path: Path) -> None:
     figure.savefig(path, dpi=110, metadata={"Software": None})
 
 
+def draw_batching_panel(axes: Axes, runs: Runs, durability: str, panel: Panel) -> None:
+    """Each point is a median, and its line spans the lowest and the highest run."""
+    for (server, _, colour), (offset, acks) in product(SERVERS[:2], enumerate(ACKS_MARKERS)):
+        label = f"{server.capitalize()}, acks={acks}"
+        for position, settings in enumerate(BATCHING):
+            if values := panel.values(runs.of(f"acks={acks},durability={durability},{settings}", server)):
+                y = position + (offset - 1) / 4
+                axes.hlines(y, min(values), max(values), color=colour, linewidth=0.8)
+                axes.plot(statistics.median(values), y, ACKS_MARKERS[acks], color=colour, markersize=5, label=label)
+    axes.set_title(f"{GUARANTEES[durability]}: {panel.title}", loc="left", fontsize=11)
+    axes.set_xscale("log")
+    axes.xaxis.set_major_locator(LogLocator(subs=(1, 3)))
+    axes.xaxis.set_major_formatter("{x:g}")
+    axes.xaxis.set_minor_locator(NullLocator())
+    axes.set_yticks(range(len(BATCHING)), list(BATCHING.values()))
+    axes.set_yticks([position + 0.5 for position in range(len(BATCHING))], minor=True)
+    axes.set_ylim(len(BATCHING) - 0.5, -0.5)
+    axes.tick_params(axis="y", which="both", length=0)
+    axes.grid(axis="y", which="minor", color="#dddddd")
+    axes.spines[["top", "right"]].set_visible(False)
+
+
+def draw_batching(runs: Runs, path: Path) -> None:
+    panels = [Panel("end-to-end p50, ms", "end_to_end_ms"), Panel("broker CPU per record, µs", CPU.figure)]
+    figure = Figure(figsize=(9.5, 7), layout="constrained")
+    rows = figure.subplots(len(GUARANTEES), len(panels), sharex="col", sharey=True)
+    for axes, (durability, panel) in zip(rows.flat, product(GUARANTEES, panels), strict=True):
+        draw_batching_panel(axes, runs, durability, panel)
+    handles = {line.get_label(): line for line in rows[-1][-1].get_lines()}
+    figure.legend(handles=list(handles.values()), loc="outside lower center", ncols=2, frameon=False)
+    figure.savefig(path, dpi=110, metadata={"Software": None})
+
+
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("result", type=Path, help="the folder OUT of either script")
-    parser.add_argument("out", type=Path, help="the folder for latency.png, capacity.png and throughput.png")
+    parser.add_argument("out", type=Path, help="the folder for the PNG files")
     arguments = parser.parse_args()
     try:
         runs = Runs(arguments.result)
@@ -196,11 +236,14 @@ def main() -> None:
         }
         if compared:
             draw_ratios(runs, compared, arguments.out / "capacity.png")
+        has_batching = (arguments.result / "batching/result.json").exists()
+        if has_batching:
+            draw_batching(runs, arguments.out / "batching.png")
     except OSError as error:
         sys.exit(f"charts.py: {error}")
     except (KeyError, TypeError, ValueError) as error:
         sys.exit(f"charts.py: {arguments.result} has a file of another format ({error!r})")
-    if not charts and not compared:
+    if not (charts or compared or has_batching):
         sys.exit(f"charts.py: {arguments.result} has no runs of performance.sh or ceiling.sh")
 
 

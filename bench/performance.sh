@@ -28,11 +28,12 @@ both="--targets millrace,kafka $settled --repetitions 5"
 fair='millrace bench fair --out OUT --preheat-limit 300 --repetitions 5'
 # This varies only the guarantee. The batches have the default size of Kafka's Java client.
 guarantees="$fair --duration 6 --batch-size 16k"
+shared=millrace+millrace.shards.share.cpus=true
 checks=log.retention.check.interval.ms=15000
 
 plan latency-1k 400 "$guarantees" --acks all --fsync-floor OUT --rate 1k --linger-ms 0
 plan latency-10k 400 "$guarantees" --acks all --fsync-floor OUT --rate 10k --linger-ms 5
-plan replicas 700 "$guarantees" --vary acks=all,1 --replication-factor 3 --rate 200 --linger-ms 0
+plan replicas 490 "$guarantees" --vary acks=all,1 --replication-factor 3 --rate 200 --linger-ms 0
 plan capacity 1180 "$bench" capacity "$both" --duration 8
 plan retention 780 "$bench" --targets millrace+$checks,kafka+$checks "$settled" --rate 25k \
   --partitions 3 --batch-size 64k --topic-config retention.bytes=268435456 --duration 300
@@ -43,14 +44,13 @@ plan startup 60 RUNS=5 startup.py OUT
 plan growth 70 growth.sh OUT
 cited=("${sections[@]}")
 
+# This would take the sections above beyond two hours.
 plan batching 1800 "$fair" --duration 2 --rate 5k --design grid --vary batch.size=16384,131072
 
 # These are for on-device.sh. The warm-up of device-share fills the page cache to its limit.
 plan shards 500 "$guarantees" --acks all --fsync-floor OUT --rate 2k --linger-ms 0 --partitions 64 \
   --producers 20 --consumers 0 --arrivals poisson --cpus shared \
-  --targets millrace+shards=1,millrace+shards=8,millrace+shards=32,kafka
-plan device-capacity 340 "$bench" capacity "$both" --load keyed,full-batches --duration 5 \
-  --write-limit 4GB
+  --targets millrace+shards=1,$shared+shards=8,$shared+shards=32,kafka
 plan device-share 600 "$bench" capacity "$both" --load keyed,full-batches --warmup 5 --duration 10
 
 # These too run only if they are named. Their runs are short, so they give rough figures.

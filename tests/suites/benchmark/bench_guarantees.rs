@@ -86,7 +86,7 @@ fn a_sweep_has_an_answer_for_each_guarantee_and_one_meaning_of_cpu() {
 
 #[test]
 fn the_cpu_time_of_a_stored_exploration_says_whose_it_is() {
-    let file = concat!(env!("CARGO_MANIFEST_DIR"), "/../bench/results/0.7.0/host/tune");
+    let file = concat!(env!("CARGO_MANIFEST_DIR"), "/fixtures/bench-0.7.0/tune");
     for format in ["markdown", "html"] {
         let text = report(file, format);
         assert!(text.contains("acks=all, fsync, at least 2 of 3 replicas"), "{format}");
@@ -100,7 +100,7 @@ fn the_cpu_time_of_a_stored_exploration_says_whose_it_is() {
 
 /// The summary of a stored run of Millrace and Kafka, after `change` of each, which gets its place.
 fn changed_summary(change: impl Fn(usize, &mut Value)) -> String {
-    let stored = include_str!("../../../bench/results/0.7.0/host/latency-20k/result.json");
+    let stored = include_str!("../../fixtures/bench-0.7.0/latency-20k/result.json");
     let mut result: Value = serde_json::from_str(stored).expect("it is JSON");
     for (at, target) in result["targets"].as_array_mut().expect("a list").iter_mut().enumerate() {
         target["topic"]["flush.messages"] = json!("1");
