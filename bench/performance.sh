@@ -28,7 +28,7 @@ both="--targets millrace,kafka $settled --repetitions 5"
 fair='millrace bench fair --out OUT --preheat-limit 300 --repetitions 5'
 # This varies only the guarantee. The batches have the default size of Kafka's Java client.
 guarantees="$fair --duration 6 --batch-size 16k"
-shared=millrace+millrace.shards.share.cpus=true
+shared='millrace+millrace.shards.share.cpus=true'
 checks=log.retention.check.interval.ms=15000
 
 plan latency-1k 400 "$guarantees" --acks all --fsync-floor OUT --rate 1k --linger-ms 0
