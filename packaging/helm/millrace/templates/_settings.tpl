@@ -10,14 +10,18 @@
 {{- range until (int (min .Values.replicas .Values.controllers)) }}
 {{- $voters = append $voters (printf "%d@%s-%d.%s:9093" . $name . (include "millrace.domain" $)) }}
 {{- end }}
+{{- /* A login on any listener makes the registry and the console ask for one, so the probe has none if clients need none. */}}
+{{- $hasLogins := or (not (empty .Values.sasl.secretName)) (eq $tls.clientAuth "required") .Values.authorization.enabled }}
 {{- $own := dict
   "millrace.cluster.enable" "true"
   "controller.quorum.voters" (join "," $voters)
   "controller.listener.names" "CONTROLLER"
   "inter.broker.listener.name" "CLIENT"
-  "listener.security.protocol.map" (printf "CLIENT:%s,CONTROLLER:%s,PROBE:SASL_PLAINTEXT" $protocol $protocol)
-  "listener.name.probe.sasl.enabled.mechanisms" "PLAIN"
+  "listener.security.protocol.map" (printf "CLIENT:%s,CONTROLLER:%s,PROBE:%s" $protocol $protocol (ternary "SASL_PLAINTEXT" "PLAINTEXT" $hasLogins))
   "log.dirs" "/var/lib/millrace/data" }}
+{{- if $hasLogins }}
+{{- $_ := set $own "listener.name.probe.sasl.enabled.mechanisms" "PLAIN" }}
+{{- end }}
 {{- if .Values.external.enabled }}
 {{- $_ := set $own "listener.security.protocol.map" (print (get $own "listener.security.protocol.map") ",EXTERNAL:" $protocol) }}
 {{- if $tls.secretName }}
