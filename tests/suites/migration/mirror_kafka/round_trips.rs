@@ -64,10 +64,10 @@ fn under_load(
     })
 }
 
-fn assert_replicas_and_settings(cluster: &mut Cluster) {
+fn assert_replicas_and_settings(cluster: &mut Cluster, replicas: usize) {
     for topic in ["orders", "load"] {
         let partitions = partitions_at(cluster.brokers()[0], topic);
-        assert!(partitions.len() == 3 && partitions.iter().all(|it| it.replicas.len() == 2));
+        assert_eq!(Vec::from_iter(partitions.iter().map(|it| it.replicas.len())), [replicas; 3]);
         for (name, value) in SETTINGS {
             assert_eq!(Side(cluster.bootstrap()).setting(topic, name).0, value, "{topic}: {name}");
         }
@@ -169,13 +169,14 @@ fn round_trip(mut source: Cluster, is_new: bool) {
     println!("{}", mirror.succeeds(&["check"]));
     let (said, mut keys) = under_load(&mut source, "k", || mirror.succeeds(&["cut-over", "--yes"]));
     println!("{said}");
-    assert_replicas_and_settings(&mut target);
+    // A copy has at least the target's default replication factor.
+    assert_replicas_and_settings(&mut target, 3);
 
     use_cluster(&to, 60);
     folders.iter().for_each(|folder| counter.run(&to, folder.path()));
     let (said, more) = under_load(&mut target, "m", || mirror.succeeds(&["back", "--yes"]));
     println!("{said}");
-    assert_replicas_and_settings(&mut source);
+    assert_replicas_and_settings(&mut source, 2);
     assert!(!keys.is_empty() && !more.is_empty());
     keys.extend(more);
     let stored =
