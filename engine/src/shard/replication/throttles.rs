@@ -5,7 +5,7 @@
 //! metadata shows all of them, so leaders enforce the followers' rates too, without any messages.
 //!
 //! A fenced follower may be down, so it takes nothing from the shares of the others. But a node
-//! already copies while it starts, and so gets the share that it would have if all were online.
+//! already copies while it starts, so it gets the share that it would have if all were online.
 
 use std::collections::{BTreeMap, BTreeSet};
 
