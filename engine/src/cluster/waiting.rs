@@ -23,7 +23,7 @@ pub(super) struct Waiting {
     node: Rc<Shared>,
     refused_since: Option<Duration>,
     report_at: Duration,
-    /// When a rival may be logged again.
+    /// When a node of another cluster may be logged again.
     rivals_at: Duration,
 }
 
@@ -43,7 +43,10 @@ impl Waiting {
             (self.node.runtime().now(), self.node.peers().own(), self.node.seeds());
         let voters = view.members.iter().filter(|it| it.is_voter);
         let is_only_voter = voters.map(|it| it.id.node).eq([own.node]);
-        let rivals_at = self.check_rivals(&own, &seeds, is_only_voter);
+        let mut rivals_at = self.check_rivals(&own, &seeds, is_only_voter);
+        if has_joined && now >= rivals_at && report_other_cluster(&own, &seeds) {
+            rivals_at = now + REPORT_AFTER.1;
+        }
         let objecting = seeds.iter().map(|(_, it)| it).filter(|it| it.objection.is_some());
         let objections =
             objecting.filter(|it| !it.heartbeat.iter().any(|it| self.is_decided(it))).count();
@@ -210,6 +213,23 @@ impl Waiting {
         });
         problems.chain(caller).map(|problem| format!("; {problem}")).collect()
     }
+}
+
+/// Logs a listed controller whose cluster has another ID, and returns whether there is one. A node
+/// that has a cluster serves without it, so nothing else would show the mistake.
+fn report_other_cluster(own: &Heartbeat, seeds: &[(&str, Contact)]) -> bool {
+    let other = seeds.iter().find_map(|(address, contact)| {
+        let objecting = contact.objection.as_ref().and(contact.heartbeat.as_ref())?;
+        let (ours, theirs) = (own.cluster()?, objecting.cluster()?);
+        (ours != theirs).then_some((address, ours, theirs))
+    });
+    let Some((address, ours, theirs)) = other else { return false };
+    crate::notice!(
+        "millrace: the listed controller {address} belongs to another cluster, {theirs}, and this \
+         node to {ours}; correct the address, or see \"A second cluster\" in \
+         docs/reference/quorum.md"
+    );
+    true
 }
 
 /// Why the node at `address` is of no use, for the operator.

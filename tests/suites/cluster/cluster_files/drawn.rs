@@ -1,7 +1,7 @@
 //! A property of real nodes: whatever their roles, lists, format flags and start order, they form
 //! exactly one cluster or name the cause. What forms a Kafka cluster always forms one.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use millrace_net::client::{admin::Admin, config::ClientConfig};
 use millrace_tests::{
@@ -18,6 +18,7 @@ const CAUSES: [&str; 4] = [
     "must be listed if process.roles includes controller",
 ];
 const APART: &str = "this node runs alone";
+const OTHER_CLUSTER: &str = "belongs to another cluster";
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Flag {
@@ -123,7 +124,7 @@ fn check(seed: u64) {
         });
     }
     eventually("the nodes are one cluster, or name the cause", || {
-        let (mut views, mut brokers) = (BTreeSet::new(), BTreeSet::new());
+        let (mut views, mut brokers) = (BTreeSet::new(), BTreeMap::<_, BTreeSet<_>>::new());
         for (id, node) in (1..).zip(cluster.nodes()) {
             if !serves(node) {
                 assert!(!node.has_exited() || names_a_cause(node), "{}", node.log());
@@ -131,17 +132,21 @@ fn check(seed: u64) {
             } else if node.log().contains(APART) {
                 assert!(!drawn.is_valid_for_kafka && view_of(node)?.0 != ID, "{}", node.log());
             } else if node.serves_clients() {
-                views.insert(view_of(node)?);
-                brokers.insert(id);
+                let (cluster_id, listed) = view_of(node)?;
+                brokers.entry(cluster_id.clone()).or_default().insert(id);
+                views.insert((cluster_id, listed));
             }
         }
-        views.iter().all(|(_, listed)| *listed == brokers).then_some(())
+        let is_named = cluster.nodes().iter().any(|node| node.log().contains(OTHER_CLUSTER));
+        (brokers.len() <= 1 || (is_named && !drawn.is_valid_for_kafka)).then_some(())?;
+        views.iter().all(|(cluster_id, listed)| *listed == brokers[cluster_id]).then_some(())
     });
 }
 
 #[test]
 fn drawn_nodes_form_one_cluster_or_name_the_cause() {
-    (0..4).for_each(check);
+    // With the last seed, a founder lists only a node that has founded a cluster with another ID.
+    [0, 1, 2, 3, 1_799_564_763].into_iter().for_each(check);
 }
 
 #[test]
