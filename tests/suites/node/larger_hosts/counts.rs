@@ -47,7 +47,8 @@ impl Footprint {
         assert_eq!(self.shard_threads, shards, "{self}");
         assert!(self.other_threads <= 10, "{self}");
         assert!(self.data_kib <= (fixed_mib + 2 * shards) << 10, "{self}");
-        assert!(self.descriptors <= 32 + 4 * shards + 2 * peers, "{self}");
+        // A shard has its ring, its eventfd, a handle for flushes and the journal's two files.
+        assert!(self.descriptors <= 32 + 5 * shards + 2 * peers, "{self}");
     }
 }
 

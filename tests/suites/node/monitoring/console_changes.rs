@@ -468,8 +468,9 @@ fn a_browser_says_that_the_outcome_is_unknown_if_a_node_is_killed_during_a_chang
     // The console's client asks the controller for the coordinator, so that one must keep running.
     let is_third = admin.describe_cluster().expect("described").controller_id == 3;
     let (leader, follower) = if is_third { (3, 2) } else { (2, 3) };
-    secured.cluster.reassign(OFFSETS, 0, Some(&[leader, follower]));
-    secured.cluster.wait_for(OFFSETS, "it has moved", |it| it.replicas == [leader, follower]);
+    let replicas = [leader, follower, 1];
+    secured.cluster.reassign(OFFSETS, 0, Some(&replicas));
+    secured.cluster.wait_for(OFFSETS, "it has moved", |it| it.replicas == replicas);
     secured.cluster.elect_preferred(OFFSETS);
     let browser = secured.browser("admin", "#group=billing");
     browser.click("#group-changes [data-job=reset-offsets]");
