@@ -33,11 +33,14 @@ impl Footprint {
             names.filter(|name| !ON_DEMAND.iter().any(|it| name.starts_with(it))).collect();
         // The control threads of a cluster member are named `shard-0` too.
         let shards: BTreeSet<_> = names.iter().filter(|name| name.starts_with("shard-")).collect();
+        // An idle broker's only pipes are inherited from the librdkafka clients of other tests.
+        let targets = list("fd").filter_map(|it| fs::read_link(it.path()).ok());
+        let descriptors = targets.filter(|it| !it.to_string_lossy().starts_with("pipe:"));
         Self {
             data_kib: kernel::anonymous_bytes(pid).expect("it runs") >> 10,
             shard_threads: shards.len() as u64,
             other_threads: (names.len() - shards.len()) as u64,
-            descriptors: list("fd").count() as u64,
+            descriptors: descriptors.count() as u64,
         }
     }
 
