@@ -13,7 +13,7 @@ use millrace_tests::{
 
 const PARTITIONS: i32 = 10_000;
 const FIRST_SEGMENT: &str = "00000000000000000000.log";
-const TIMEOUT: Duration = Duration::from_mins(10);
+const MIN_TIMEOUT: Duration = Duration::from_mins(10);
 /// Two do not fit into a segment.
 const VALUE_BYTES: usize = 600_000;
 
@@ -28,12 +28,15 @@ fn appends_go_on_while_all_partitions_are_emptied() {
     let broker = Broker::start(options);
     let mut link = Connection::open(broker.address()).expect("it answers");
     let aged = || (0..PARTITIONS).map(|number| (format!("aged{}", number / 500), number % 500));
+    let created = Instant::now();
     for (topic, partition) in aged() {
         if partition == 0 {
             link.create_topic(&topic, 500).expect("made");
         }
         link.produce(&topic, partition, b"of 1970").expect("taken");
     }
+    // Both phases wait for the disk. Emptying a partition takes about four times as long as this.
+    let timeout = MIN_TIMEOUT.max(6 * created.elapsed());
     for (topic, _) in aged().filter(|(_, partition)| *partition == 0) {
         let mut alter = broker::millrace(broker::binary());
         alter.args(["configs", "alter", "--bootstrap-server", &broker.bootstrap()]);
@@ -48,7 +51,7 @@ fn appends_go_on_while_all_partitions_are_emptied() {
         let dir = broker.data_dir().join(format!("{topic}-{partition}"));
         let files = || fs::read_dir(&dir).expect("there").flatten();
         while files().any(|file| file.file_name().to_string_lossy().starts_with(FIRST_SEGMENT)) {
-            assert!(started.elapsed() < TIMEOUT, "{} keeps its segment", dir.display());
+            assert!(started.elapsed() < timeout, "{} keeps its segment", dir.display());
             let sent = Instant::now();
             link.produce("busy", 0, &vec![1; VALUE_BYTES]).expect("taken");
             for (topic, partition) in spread.by_ref().take(10) {
