@@ -118,8 +118,8 @@ fn a_follower_catches_up_with_most_of_a_device_with_uneven_latency() {
     rig.cluster.node(2).stop(Signal::Terminate);
     rig.cluster.wait_for_isr(TOPIC, &[1]);
     let leader = rig.cluster.node(1).address();
-    // These 600 MB outlast the measurement.
-    fill(leader, 6, 200);
+    // These 1,200 MB outlast the measurement, although a third is copied while the node starts.
+    fill(leader, 6, 400);
     rig.cluster.node(2).start();
     let at_35_mb_per_s = Duration::from_micros(6 * BATCH_BYTES as u64 / 35);
     let live_producer = |partition| producer(leader, partition, at_35_mb_per_s);
