@@ -146,10 +146,9 @@ impl DiskJudge {
             self.slow_at = self.slow_at.filter(|_| is_fast).or(Some(sample.end));
             return None;
         }
-        let is_comparable = |it: &&Load| {
-            it.bytes_per_s.saturating_mul(2).saturating_add(LIGHT_LOAD_BYTES_PER_S)
-                >= own.bytes_per_s
-        };
+        // Under a low cap even the shortest queue takes long, so the loads must be close.
+        let is_light = own.bytes_per_s <= LIGHT_LOAD_BYTES_PER_S;
+        let is_comparable = |it: &&Load| is_light || it.bytes_per_s >= own.bytes_per_s / 3 * 2;
         let usual = median(peers.iter().filter(is_comparable).map(|it| it.commit).collect());
         let usual =
             usual.filter(|it| newest >= thresholds.commit && newest / SLOW_DISK_RATIOS.0 >= *it);
@@ -238,10 +237,19 @@ mod tests {
             (load(200, 5), vec![load(100, 5); 2]),
             (load(200, 5), vec![load(2, 5), load(200, 5)]),
             (load(200, 100), vec![load(2, 5); 2]),
+            (load(200, 100), vec![load(2, 60); 2]),
+            (load(50, 2), vec![load(1, 1); 2]),
             (load(9, 5), vec![load(0, 5); 2]),
             (load(200, 5), vec![]),
         ] {
             assert_eq!(Rig::default().run(own, &peers, 60), None, "{own:?} beside {peers:?}");
+        }
+    }
+
+    #[test]
+    fn a_light_load_or_a_little_more_than_the_peers_have_excuses_no_disk() {
+        for (own, peer) in [(load(200, 1), load(2, 0)), (load(200, 100), load(2, 70))] {
+            assert!(Rig::default().run(own, &[peer; 2], 4).is_some(), "{own:?} beside {peer:?}");
         }
     }
 

@@ -149,20 +149,24 @@ fn a_batch_that_needs_its_link_for_longer_than_any_timeout_is_copied() {
     run_seeds("needs_its_link", 2, |seed| behind_slow_link(seed, 150, &load));
 }
 
+/// The third node has twice the load of the others, and all disks have the same cap.
+fn with_one_node_at_its_cap(seed: u64) -> Result<u64, String> {
+    let mut world = World::with_bulk_topic(seed, &[&[1, 3][..], &[2, 3]].repeat(24), None)?;
+    world.machines.iter_mut().for_each(|machine| machine.cap_disk(2));
+    let encode = batch_of::<8_000>;
+    world.backfill(&Backfill { encode, in_flight: 400, duration_ms: 8_000, pause_ms: 3_000 })?;
+    world.restart_and_rejoin(2)
+}
+
 #[test]
 fn the_only_node_that_reaches_the_cap_of_its_disk_stays_in_sync() {
-    run_seeds("reaches_the_cap", 2, |seed| {
-        let mut world = World::with_bulk_topic(seed, &[&[1, 3][..], &[2, 3]].repeat(24), None)?;
-        world.machines.iter_mut().for_each(|machine| machine.cap_disk(2));
-        let encode = batch_of::<8_000>;
-        world.backfill(&Backfill {
-            encode,
-            in_flight: 400,
-            duration_ms: 8_000,
-            pause_ms: 3_000,
-        })?;
-        world.restart_and_rejoin(2)
-    });
+    run_seeds("reaches_the_cap", 2, with_one_node_at_its_cap);
+}
+
+/// With this seed, the other disks have almost no queue.
+#[test]
+fn a_node_at_its_cap_is_not_slow_beside_nodes_with_half_its_load() {
+    with_one_node_at_its_cap(1_799_581_066).unwrap_or_else(|violation| panic!("{violation}"));
 }
 
 /// Simulated links report no round trip, like TCP proxies, so their window stays at 4 MiB.
