@@ -184,6 +184,8 @@ impl Serve {
 
     /// Runs a broker until SIGTERM or SIGINT.
     pub(crate) fn run(self) -> Outcome {
+        // Parsing the command line has left over 2 MiB of free memory between live allocations.
+        millrace_engine::io::trim_allocator();
         if let Some(path) = self.settings.path().filter(|_| self.daemon) {
             daemon::check_settings_file(path)?;
         }

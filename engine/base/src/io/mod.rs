@@ -74,7 +74,7 @@ pub use self::{
     free_memory::total_memory_bytes,
     priority::set_nice,
     race::race,
-    sys::{allowed_cpus, keep_on},
+    sys::{allowed_cpus, keep_on, trim_allocator},
 };
 use buf::{IoRange, Slice};
 

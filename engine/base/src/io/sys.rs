@@ -139,7 +139,7 @@ pub(super) fn set_local_memory_policy() -> io::Result<()> {
 }
 
 /// Makes glibc's allocator return the whole pages of its free memory. It locks each arena in turn.
-pub(super) fn trim_allocator() {
+pub fn trim_allocator() {
     #[cfg(target_env = "gnu")]
     // SAFETY: takes a plain number, and releases only memory that is free.
     unsafe {
