@@ -237,8 +237,6 @@ mod tests {
             (load(200, 5), vec![load(100, 5); 2]),
             (load(200, 5), vec![load(2, 5), load(200, 5)]),
             (load(200, 100), vec![load(2, 5); 2]),
-            (load(200, 100), vec![load(2, 60); 2]),
-            (load(50, 2), vec![load(1, 1); 2]),
             (load(9, 5), vec![load(0, 5); 2]),
             (load(200, 5), vec![]),
         ] {
@@ -247,9 +245,14 @@ mod tests {
     }
 
     #[test]
-    fn a_light_load_or_a_little_more_than_the_peers_have_excuses_no_disk() {
-        for (own, peer) in [(load(200, 1), load(2, 0)), (load(200, 100), load(2, 70))] {
-            assert!(Rig::default().run(own, &[peer; 2], 4).is_some(), "{own:?} beside {peer:?}");
+    fn a_peer_needs_two_thirds_of_the_load_unless_that_is_light() {
+        for (own_mb, peer_mb, is_slow) in
+            [(1, 0, true), (2, 1, false), (100, 60, false), (100, 70, true)]
+        {
+            let (mut rig, peers) = (Rig::default(), [load(2, peer_mb); 2]);
+            assert_eq!(rig.run(load(2, own_mb), &peers, 10), None);
+            let found = rig.run(load(200, own_mb), &peers, 60);
+            assert_eq!(found.is_some(), is_slow, "{own_mb} MB/s beside {peer_mb}");
         }
     }
 
